@@ -96,7 +96,7 @@ def why(folder: Path, subject: str | None = None, *, test: bool = False, trust: 
 
         suspects = list(ranked_faults([*misses, *in_storage]))
         if not subject:
-            suspects += (outage for _, outages in analysis.blamed_misses for outage in outages)
+            suspects += (outage for blamed in analysis.blamed_misses for outage in blamed.candidates)
             suspects += _store_faults(analysis, use)
         counted_subject = result.subject if is_source else ""
         repeated, notes = repeats(

@@ -308,7 +308,11 @@ def _with_stored_fault_figures(summary: Summary, stored: Summary | None) -> Summ
     costs = []
     for cost in summary.fault_costs:
         then = stored_costs.get((cost.table, cost.kind), cost)
-        is_same = (then.missed, then.missed_meanwhile) == (cost.missed, cost.missed_meanwhile)
+        is_same = (then.missed, then.missed_at_most, then.missed_meanwhile) == (
+            cost.missed,
+            cost.missed_at_most,
+            cost.missed_meanwhile,
+        )
         why_harmless = then.why_harmless.replace("cost no delivery", "blamed for no miss")
         costs.append(cost if is_same else replace(then, why_harmless=why_harmless))
     recoveries = {(effect.outage.name, effect.outage.start_s): effect.recovery for effect in stored.effects}

@@ -192,7 +192,8 @@ class _Recoveries:
         self._blamed_starts_s: set[float] = set()
         self._latest_fault_s: dict[tuple[str, str, float], float] = {}
         """By a miss's source, subscriber and time: when the last of its outages began."""
-        for miss, blamed in misses:
+        for blamed_miss in misses:
+            miss, blamed = blamed_miss.miss, _recovering_from(blamed_miss)
             if miss.fate == "never_made" or not blamed:
                 continue
             starts_s = [outage.start_s for outage in blamed]
@@ -264,6 +265,13 @@ class _Recoveries:
             if not waiting_s:
                 return True
         return False
+
+
+def _recovering_from(blamed: BlamedMiss) -> tuple[Outage, ...]:
+    """The outages whose recovery a miss prolongs. For a joint backlog, it is the one that ended last."""
+    if blamed.outages or blamed.in_overload or not blamed.suspects:
+        return blamed.outages
+    return (max(blamed.suspects, key=lambda outage: outage.until(inf)),)
 
 
 def _identity(outage: Outage) -> Hashable:

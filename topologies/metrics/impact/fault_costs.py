@@ -3,7 +3,8 @@
 This module blames nothing itself. It adds up the ledger's blame (`ledger.blame`), so a miss with two causes
 counts for both. The schedule lists the tables, which is how a fault that never began gets its account too.
 
-The text says "blamed for", because only a repetition without a fault shows what it cost.
+The text says "blamed for", because only a repetition without a fault shows what it cost. Where one
+run cannot tell whether a fault caused some misses, the text gives a range.
 """
 
 from __future__ import annotations
@@ -21,6 +22,7 @@ from topologies.metrics.failures.outages import Outage
 from topologies.metrics.impact.detours import Detour, Detours
 from topologies.metrics.ledger.accounts import Miss
 from topologies.metrics.ledger.analysis import DeliveryAnalysis
+from topologies.metrics.ledger.blame import BlamedMiss
 from topologies.metrics.ledger.causes import Finding
 from topologies.metrics.ledger.reasons import faults_of, main_finding
 from topologies.metrics.ledger.totals import Fates
@@ -45,6 +47,8 @@ class FaultCost(msgspec.Struct, frozen=True, kw_only=True):
     """How many of its faults took effect."""
     missed: int = 0
     """The pairs that were not on time because of them, or of the backlog behind them."""
+    missed_undecided: int = 0
+    """Further misses that they may have caused, in a backlog shared with other faults or an overload."""
     missed_meanwhile: int = 0
     """The pairs that were due while they lasted, and whose miss is blamed on no fault."""
     not_stored: int = 0
@@ -63,6 +67,10 @@ class FaultCost(msgspec.Struct, frozen=True, kw_only=True):
         return f"{self.table} ({self.label})" if self.table else self.label
 
     @property
+    def missed_at_most(self) -> int:
+        return self.missed + self.missed_undecided
+
+    @property
     def outcome(self) -> str:
         """The account in words.
 
@@ -70,7 +78,9 @@ class FaultCost(msgspec.Struct, frozen=True, kw_only=True):
         'blamed for 35 missed deliveries'
         """
         costs = []
-        if self.missed:
+        if self.missed_undecided:
+            costs.append(f"{self.missed:,} to {self.missed_at_most:,} missed deliveries")
+        elif self.missed:
             costs.append(_missed(self.missed))
         if self.not_stored:
             costs.append(f"{counted(self.not_stored, 'observation')} lost or late in storage")
@@ -83,7 +93,9 @@ class FaultCost(msgspec.Struct, frozen=True, kw_only=True):
         if not costs:
             return self.why_harmless
         parts = [f"blamed for {', '.join(costs)}"]
-        if 0 < self.missed < self.missed_meanwhile:  # Its true cost may be far higher.
+        if self.missed_undecided:
+            parts.append("one run cannot tell its share of the backlog")
+        if 0 < self.missed_at_most < self.missed_meanwhile:  # Its true cost may be far higher.
             parts.append(f"{self.missed_meanwhile:,} more missed meanwhile for other reasons")
         if self.forwarders:
             parts.append(forwarding([self]))
@@ -146,8 +158,8 @@ class _Accountant:
             for group in sorted(self._groups_of(outage)):
                 self._outages[group].append(outage)
         blamed = analysis.blamed_misses
-        self._missed = self._shared(Counter(outages for _, outages in blamed).items())
-        self._faultless_due_s = [miss.due_s for miss, outages in blamed if not outages]
+        self._missed, self._undecided = self._count_misses(blamed)
+        self._faultless_due_s = [one.miss.due_s for one in blamed if not one.candidates]
         self._not_stored = self._charged(_pairs_by_finding(analysis.storage_misses))
         self._storage_stalled_s = self._charged(analysis.storage.stalled_s())
         self._clients_stalled_s = self._charged(_client_stalls_s(use))
@@ -162,7 +174,8 @@ class _Accountant:
             kind=kind,
             label=_label(kind, effective or faults),
             count=len(effective),
-            missed=round(self._missed[group]),
+            missed=self._missed[group],
+            missed_undecided=self._undecided[group],
             missed_meanwhile=self._missed_without_fault(self._periods(group)),
             not_stored=round(self._not_stored[group]),
             storage_stalled_s=round(self._storage_stalled_s[group], 6),
@@ -181,6 +194,20 @@ class _Accountant:
             why = f"never took effect, because {self._why_not_begun(table)}"
         return msgspec.structs.replace(cost, why_harmless=why)
 
+    def _count_misses(self, misses: Iterable[BlamedMiss]) -> tuple[Counter[_Group], Counter[_Group]]:
+        """The misses that each group caused, and the further ones that it may have caused."""
+        missed, undecided = Counter[_Group](), Counter[_Group]()
+        alike = Counter((blamed.outages, blamed.candidates, blamed.in_overload) for blamed in misses)
+        for (outages, candidates, in_overload), count in alike.items():
+            causes, possible = self._groups_of_all(outages), self._groups_of_all(candidates)
+            for group in possible:
+                # A backlog that only the faults of one table share is that table's.
+                if not in_overload and (group in causes or len(possible) == 1):
+                    missed[group] += count
+                else:
+                    undecided[group] += count
+        return missed, undecided
+
     def _periods(self, group: _Group) -> list[Period]:
         return union((outage.start_s, outage.until(inf)) for outage in self._outages[group])
 
@@ -189,16 +216,15 @@ class _Accountant:
         return sum(bisect_left(due_s, end_s) - bisect_left(due_s, start_s) for start_s, end_s in periods)
 
     def _charged(self, amounts: Mapping[Finding, float]) -> defaultdict[_Group, float]:
-        return self._shared((faults_of(finding), amount) for finding, amount in amounts.items())
-
-    def _shared(self, amounts: Iterable[tuple[Sequence[Outage], float]]) -> defaultdict[_Group, float]:
-        """Add each amount in full to the group of each of its outages."""
+        """Add each amount in full to the group of each of its finding's outages."""
         totals: defaultdict[_Group, float] = defaultdict(float)
-        for outages, amount in amounts:
-            groups = set[_Group]().union(*map(self._groups_of, outages))
-            for group in sorted(groups):
+        for finding, amount in amounts.items():
+            for group in self._groups_of_all(faults_of(finding)):
                 totals[group] += amount
         return totals
+
+    def _groups_of_all(self, outages: Iterable[Outage]) -> list[_Group]:
+        return sorted(set[_Group]().union(*map(self._groups_of, outages)))
 
     def _groups_of(self, outage: Outage) -> set[_Group]:
         """Damage to a disk does not last, so its outage has no number. It is found by device and time."""

@@ -54,7 +54,7 @@ class DeliveryAnalysis:
 
     @cached_property
     def blamed_misses(self) -> list[BlamedMiss]:
-        return list(Blame(self.accounts, self.pairs, is_overloaded=bool(self.growing_backlog)).misses())
+        return list(Blame(self.accounts, self.pairs).misses())
 
     @cached_property
     def growing_backlog(self) -> Backlog | None:

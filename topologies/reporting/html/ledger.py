@@ -94,7 +94,9 @@ def _fault_rows(runs: Sequence[Summary]) -> list[FaultRow]:
 def _fault_row(weighted: Sequence[tuple[FaultCost, float]]) -> FaultRow:
     """If the runs differ, the row has the mean number of misses and the account of the worst run."""
     costs = [cost for cost, _ in weighted]
-    worst = max(costs, key=lambda cost: (cost.missed, cost.not_stored, not cost.why_harmless, cost.count))
+    worst = max(
+        costs, key=lambda cost: (cost.missed_at_most, cost.not_stored, not cost.why_harmless, cost.count)
+    )
     name = worst.name
     if any(cost.label != worst.label for cost in costs):
         name = replace(worst, label=worst.kind).name
@@ -103,9 +105,12 @@ def _fault_row(weighted: Sequence[tuple[FaultCost, float]]) -> FaultRow:
     if worst.why_harmless:
         return FaultRow(name, f"no blame in any run; in one of them: {worst.outcome}")
     outcome = f"in the worst of {len(costs)} runs: {worst.outcome}"
-    if worst.missed:
-        mean = fmean([cost.missed for cost in costs], [weight for _, weight in weighted])
-        outcome = f"{count(round(mean, 9))} missed on average; {outcome}"
+    if worst.missed_at_most:
+        weights = [weight for _, weight in weighted]
+        least = count(round(fmean([cost.missed for cost in costs], weights), 9))
+        most = count(round(fmean([cost.missed_at_most for cost in costs], weights), 9))
+        mean = least if least == most else f"{least} to {most}"
+        outcome = f"{mean} missed on average; {outcome}"
     return FaultRow(name, outcome)
 
 

@@ -6,11 +6,14 @@ import pytest
 
 import topologies
 from tests.topologies.made_up_runs import caricature
+from topologies.metrics.ledger.analysis import DeliveryAnalysis
+from topologies.metrics.records.trace_data import TraceData
 from topologies.metrics.summary import read_summary, summarize
 
 pytestmark = pytest.mark.experiment
 
 UPLINK = {"kind": "link-down", "between": ["mast", "cloud"]}
+ACCESS = {"kind": "link-down", "between": ["c1", "mast"]}
 MAST = {"kind": "crash", "device": "mast"}
 CLOUD = {"kind": "crash", "device": "cloud"}
 CAMERAS = ("c1", "c2", "c3")
@@ -79,9 +82,56 @@ def test_an_overload_that_an_outage_began_is_blamed_on_it(simulate):
 
 def test_an_overload_is_not_blamed_on_a_brief_cut(simulate):
     run = simulate(site("star", at(UPLINK, 20, 2), rate_kbps=4))
-    reasons = run.summary.ledger.reasons
     assert missed(run) > 100
-    assert blamed(run) == [sum(reason.count for reason in reasons if reason.faults)]
+    assert blamed(run) == [0]
+
+
+def missed_readings(run):
+    misses = DeliveryAnalysis(TraceData.of(run.folder)).accounts.misses
+    return {(miss.source, round(miss.due_s, 2)) for miss in misses}
+
+
+@pytest.mark.parametrize(
+    ("architecture", "rate_kbps", "faults"),
+    [
+        pytest.param("star", 12, [at(UPLINK, 60, 60), at(CLOUD, 100, 50)], id="overlapping"),
+        pytest.param("gossip", 12, [at(UPLINK, 60, 60), at(CLOUD, 100, 50)], id="overlapping for good"),
+        pytest.param("caching", 9, [at(UPLINK, 60, 40), at(UPLINK, 130, 40)], id="consecutive"),
+        pytest.param("star", 12, [at(UPLINK, 60, 15), at(CLOUD, 85, 80)], id="short before long"),
+        pytest.param("caching", 14, [at(ACCESS, 60, 60), at(CLOUD, 100, 50)], id="device and hub"),
+        pytest.param("star", 6, [at(UPLINK, 100, 40)], id="overloaded"),
+        pytest.param("star", 6, [at(UPLINK, 12, 40)], id="overloaded and cut early"),
+        pytest.param("star", 7, [at(UPLINK, 100, 40)], id="catching up"),
+        pytest.param("unconfirmed", 5, [at(UPLINK, 100, 40)], id="slowly filling"),
+    ],
+)
+def test_the_range_of_a_fault_holds_what_repeated_runs_show(simulate, architecture, rate_kbps, faults):
+    """A fault causes a miss if it is needed for it or suffices, unless a healthy run has that miss too."""
+
+    def run_with(*some):
+        return simulate(site(architecture, *some, rate_kbps=rate_kbps, seed=1))
+
+    run = run_with(*faults)
+    healthy = missed_readings(run_with())
+    misses = missed_readings(run) - healthy
+    alone = [missed_readings(run_with(fault)) for fault in faults]
+    without = alone[::-1] if len(faults) == 2 else [healthy]
+    for cost, with_it, without_it in zip(run.summary.fault_costs, alone, without, strict=True):
+        caused = (misses & with_it) | (misses - without_it)
+        assert cost.missed <= len(caused) <= cost.missed_at_most
+        assert cost.outcome.startswith(f"blamed for {cost.missed} to {cost.missed_at_most} missed")
+
+
+def test_an_outage_keeps_its_whole_backlog_if_another_lies_within_it(simulate):
+    outer = at(UPLINK, 60, 90)
+    run = simulate(site("caching", outer, at(CLOUD, 100, 5), rate_kbps=14))
+    assert blamed(run) == [missed(simulate(site("caching", outer, rate_kbps=14))), 0]
+
+
+def test_a_backlog_that_only_one_table_feeds_needs_no_range(simulate):
+    relays = {"kind": "crash", "devices": ["mast", "cloud"], "at_s": 60, "for_s": 60}
+    run = simulate(site("caching", relays, rate_kbps=9))
+    assert run.summary.fault_costs[0].outcome == f"blamed for {missed(run)} missed deliveries"
 
 
 @pytest.mark.parametrize("architecture", ["unconfirmed", "star", "caching"])
