@@ -28,6 +28,7 @@ from tests.compat.record import (
 from tests.kv.command_line import done, serving
 from tests.kv.command_line import kv as kv_command
 from tests.ports import free_port
+from tests.waiting import until
 from topologies.metrics import read_summary, summarize, to_csv
 from topologies.reporting.playback.section import playback_section
 from topologies.reporting.shown_runs import shown_runs
@@ -55,6 +56,7 @@ def test_a_killed_store_on_rocksdb_has_its_keys_revisions_and_slots(stored, rele
         before = kv.execute_command("BH.GETAT", "counter", version - 1, target_nodes=node)
         assert before == b"%d" % (INCREMENTS - 1)
         # A replica that cannot read its disk copies its group's data, and a client would notice nothing.
+        until(lambda: kv_command("status", "--dir", folder).returncode == 0)  # A backup may still be joining.
         status = json.loads(done("status", "--json", "--dir", folder))
         assert "restarts" not in running.said()
         assert {replica["damage_count"] for replica in status["replicas"]} == {0}
