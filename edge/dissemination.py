@@ -148,7 +148,10 @@ class DeviceContext:
         self._ctx.send(address(device, self._placement.node), message)
 
     def broadcast(self, message: Message) -> None:
-        """Send a datagram to all neighbours: once on each link, and once on each shared channel."""
+        """Send a datagram to all neighbours: once on each link, and once on each shared channel.
+
+        In a Wi-Fi cell, an access point repeats a station's datagram for the other stations.
+        """
         self._ctx.send(in_range(self._placement.node), message)
 
     def deliver(self, observation: Observation, hops: int = 0) -> None:

@@ -122,6 +122,10 @@ class Channel(msgspec.Struct, frozen=True):
 
     They sense, disturb and overhear each other like neighbours. They have no hop that a fault could cut.
     """
+    stations: tuple[str, ...] = ()
+    """In a Wi-Fi cell, the devices that have no hop to each other."""
+    access_points: tuple[str, ...] = ()
+    """The devices that repeat a station's broadcasts for the other stations (`underlay.access.cell`)."""
 
     def spec_between(self, sender: str, hearer: str) -> LinkSpec:
         """The spec of one direction."""

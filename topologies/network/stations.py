@@ -40,13 +40,15 @@ def stations_by_cell(
     return cells
 
 
-def without_station_hops(channel: Channel, stations: Collection[str]) -> Channel:
-    """Turn the pairs among these stations into bystanders."""
+def as_cell(channel: Channel, stations: Collection[str], names: Roles) -> Channel:
+    """Name the stations and access points, and turn the pairs among the stations into bystanders."""
     if not stations:
         return channel
     is_among_stations = frozenset(stations).issuperset
     return replace(
         channel,
+        stations=tuple(name for name in channel.members if name in stations),
+        access_points=tuple(name for name in channel.members if names.roles[name] != "birdhouse"),
         pairs=tuple(pair for pair in channel.pairs if not is_among_stations(pair)),
         bystanders=tuple(pair for pair in channel.pairs if is_among_stations(pair)),
         pair_specs=tuple((a, b, spec) for a, b, spec in channel.pair_specs if not is_among_stations((a, b))),

@@ -39,7 +39,7 @@ from topologies.network.roles import Roles, roles_of
 from topologies.network.sharing import shares_by_default
 from topologies.network.sink import added_links, default_attachment, doubtful_uplink, leads_around_nat
 from topologies.network.sites import tracked_patterns, with_site_board, with_site_radio
-from topologies.network.stations import stations_by_cell, unneeded_stations, without_station_hops
+from topologies.network.stations import as_cell, stations_by_cell, unneeded_stations
 from topologies.network.terrain.channels import terrain_of
 from topologies.network.tier import with_storage
 from topologies.rules import specs as rules
@@ -183,7 +183,7 @@ def _assemble(
     # `forwards = true` makes a station a mesh node, which keeps all its neighbours.
     mesh_nodes = {names.hub, *(name for name, tables in settings_of.items() if stated_forwarding(tables))}
     channels = [
-        without_station_hops(channel, set(cells.get(channel.name, ())) - mesh_nodes) for channel in channels
+        as_cell(channel, set(cells.get(channel.name, ())) - mesh_nodes, names) for channel in channels
     ]
     stations = unneeded_stations(cells, names, links, channels, tracks)
     leaves = leaves_of(settings_of, names, links, channels, stations)

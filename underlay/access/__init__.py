@@ -8,6 +8,7 @@ models. The parameters are in `underlay.radio.access_rules`.
 - How are frames queued, acknowledged and retried? `contention`, with its state in `station`
 - When does a LoRaWAN device of class A get a downlink? `class_a`
 - Which LoRaWAN gateways receive an uplink, and who removes the duplicates? `gateways`
+- Which access point repeats a Wi-Fi station's broadcast? `cell`
 - When can a radio receive, and how long does a modem stay connected? `transceiver`
 - How do the counters of links and channels become trace records? `link_usage`, `access_usage`
 """

@@ -11,6 +11,7 @@ from math import inf
 from random import Random
 from typing import Protocol
 
+from underlay.access.cell import Cell
 from underlay.access.channel import ChannelModel
 from underlay.access.contention import AccessUsage, ContendedChannel, model_of
 from underlay.access.gateways import Gateways, Uplink
@@ -196,7 +197,7 @@ class ChannelHop:
 class Antenna:
     """A sender on a channel. A broadcast is one transmission with independent loss at each hearer."""
 
-    __slots__ = ("_meter", "_overheard", "_positions", "hops", "model", "name", "source")
+    __slots__ = ("_meter", "_overheard", "_positions", "cell", "hops", "model", "name", "source")
 
     def __init__(
         self,
@@ -205,6 +206,7 @@ class Antenna:
         source: str,
         hops: list[ChannelHop],
         listeners: Listeners,
+        cell: Cell,
     ) -> None:
         overhearers = tuple(hop.target for hop in hops if hop.target not in listeners.selective)
         overhearers += listeners.bystanders[source]
@@ -214,6 +216,7 @@ class Antenna:
         self._overheard = Overheard(channel.name, source, overhearers) if overhearers else None
         """The record that names this sender's hearers. It is set to None once it is in the trace."""
         self.name = channel.name
+        self.cell = cell
         self.model = model
         self.source = source
         self.hops = hops
@@ -274,7 +277,8 @@ class Media:
                     self._antenna_on[antenna.model, antenna.source] = antenna
 
     def _add_channel(self, network: Network, channel: Channel, seed: int, listeners: Listeners) -> None:
-        model = model_of(channel, self._events, network.coverage(channel, seed), seed)
+        coverage = network.coverage(channel, seed)
+        model = model_of(channel, self._events, coverage, seed)
         model.overhearers = frozenset(channel.members) - listeners.selective
         if isinstance(model, ContendedChannel):
             self.contended.append(model)
@@ -284,8 +288,9 @@ class Media:
                 hop = ChannelHop(seed, channel, model, source, target)
                 hops_by_sender[source].append(hop)
                 self.hops[source].setdefault(target, []).append(hop)
+        cell = Cell(channel, coverage)
         for source, hops in hops_by_sender.items():
-            self.antennas[source].append(Antenna(channel, model, source, hops, listeners))
+            self.antennas[source].append(Antenna(channel, model, source, hops, listeners, cell))
         if channel.end_devices:
             self._add_gateways(Gateways(channel, model, self._events), hops_by_sender)
 
@@ -306,6 +311,10 @@ class Media:
     def between(self, source: str, target: str) -> list[Hop]:
         """The hops from `source` to `target`; empty if they are not neighbours."""
         return self.hops[source].get(target, [])
+
+    def is_open(self, medium: str, source: str, target: str) -> bool:
+        """Whether the medium has an open hop from `source` to `target`."""
+        return any(hop.open and hop.medium == medium for hop in self.between(source, target))
 
     def link_usage(self, now_s: float) -> Iterator[LinkUsage]:
         """Yield the usage of all active links since the last call."""

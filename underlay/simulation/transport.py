@@ -118,10 +118,6 @@ class Transports:
         device = source.host.name
         media = self._ip_layer.media
 
-        def receive_at(target: str) -> Receive:
-            endpoint = self._endpoints.get(f"{target}/{name}")
-            return endpoint.receive if endpoint else _discard
-
         filtered: list[Hop] = []
 
         def reached(hops: Iterable[Hop]) -> Iterator[tuple[Hop, Receive]]:
@@ -130,7 +126,7 @@ class Transports:
                 if self.nat.leads_inwards(device, hop.target, hop.medium):
                     filtered.append(hop)
                 else:
-                    yield hop, receive_at(hop.target)
+                    yield hop, self._receive_at(hop.target, name)
 
         idle = self._ip_layer.idle_media.get(device, ())
         pairs = list(reached(hop for hop in media.links_from(device) if hop.medium not in idle))
@@ -141,6 +137,29 @@ class Transports:
             hearers = {hop.target: (hop, receive) for hop, receive in reached(antenna.hops)}
             broadcasts.append((antenna, Audience(hearers, self.transceivers.sleepers)))
         return OneHopTransport(self, f"*/{name}", pairs, broadcasts, filtered)
+
+    def repetition(self, uplink: Hop, name: str) -> Broadcast | None:
+        """How an access point repeats a broadcast that it got over `uplink`. None if it serves nobody.
+
+        The frame stays in its cell, so no NAT filters it.
+        """
+        media = self._ip_layer.media
+        antenna = next(antenna for antenna in media.antennas[uplink.target] if antenna.name == uplink.medium)
+        served = set(
+            antenna.cell.served_by(uplink.target, uplink.source, partial(media.is_open, uplink.medium))
+        )
+        hearers = {
+            hop.target: (hop, self._receive_at(hop.target, name))
+            for hop in antenna.hops
+            if hop.target in served
+        }
+        if not hearers:
+            return None
+        return antenna, Audience(hearers, self.transceivers.sleepers)
+
+    def _receive_at(self, device: str, name: str) -> Receive:
+        endpoint = self._endpoints.get(f"{device}/{name}")
+        return endpoint.receive if endpoint else _discard
 
 
 @dataclass(slots=True)
@@ -244,23 +263,40 @@ class OneHopTransport:
             else:
                 transports.drops.on_hop(hop, min(arrivals_s), sender, message)
         for antenna, audience in self._broadcasts:
-            radio = transports.transceivers.find(antenna.source, antenna.name)
-            if radio:
-                if radio.asleep:
-                    transports.drops.at_device(antenna.source, "asleep", sender, message)
-                    continue
-                radio.on_sent(packet_bytes, LOST)
-            self._broadcast(antenna, audience.awake(), sizes, sender, message)
+            self._broadcast(antenna, audience, packet_bytes, sender, message)
+
+    def _repeat(
+        self, uplink: Hop, receive: Receive, packet_bytes: int, sender: Address, message: Message
+    ) -> None:
+        """Handle a station's broadcast at an access point."""
+        _, _, name = self._peer.partition("/")
+        repetition = self._transports.repetition(uplink, name)
+        if repetition:
+            self._broadcast(*repetition, packet_bytes, sender, message)
+        receive(sender, message)
 
     def _broadcast(
         self,
         antenna: Antenna,
-        hearers: list[tuple[Hop, Receive]],
-        sizes: list[int],
+        audience: Audience[tuple[Hop, Receive]],
+        packet_bytes: int,
         sender: Address,
         message: Message,
     ) -> None:
         transports = self._transports
+        radio = transports.transceivers.find(antenna.source, antenna.name)
+        if radio:
+            if radio.asleep:
+                transports.drops.at_device(antenna.source, "asleep", sender, message)
+                return
+            radio.on_sent(packet_bytes, LOST)
+        hearers = audience.awake()
+        if antenna.source in antenna.cell.stations:
+            hearers = list(hearers)
+            for index, (hop, receive) in enumerate(hearers):
+                if antenna.cell.is_uplink(hop.source, hop.target):
+                    hearers[index] = hop, partial(self._repeat, hop, receive, packet_bytes)
+        sizes = fragment_sizes(packet_bytes)
         model = antenna.model
         data = message.carries_payload
         if isinstance(model, ContendedChannel):

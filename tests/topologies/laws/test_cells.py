@@ -4,6 +4,7 @@ import pytest
 
 import birdhouse
 from tests.topologies.laws.generator import merged
+from tests.topologies.running.live_links import check_multicast
 
 pytestmark = pytest.mark.experiment
 
@@ -66,3 +67,57 @@ def test_stations_reach_each_other_only_through_the_access_point(fabric, is_down
     assert summary.row["delivery_ratio_ever"] == (0 if is_down else 1)
     if not is_down:
         assert summary.energy.by_device["c"].parts_j["receive"] > 0
+
+
+WITH_PORCH = {"shape": "custom", "hub": "ap", "relays": ["porch"]}
+TWO_ACCESS_POINTS = CELL | {"members": ["ap", "porch", *STATIONS]}
+SHOUTING = """
+from birdhouse import Dissemination, Message, Observation
+
+class Shout(Message, frozen=True):
+    observation: Observation
+
+class Shouting(Dissemination):
+    def on_observation(self, ctx, observation):
+        ctx.broadcast(Shout(observation))
+
+    def on_message(self, ctx, sender, message):
+        if ctx.device == "b":
+            ctx.finish(message.observation.id)
+"""
+"""An observation arrives only if its one broadcast reaches station b."""
+
+
+@pytest.mark.parametrize(
+    ("fabric", "keys", "down", "delivery_ratio"),
+    [
+        ("simulation", {}, [], 1),
+        ("simulation", {}, ["ap"], 1),
+        ("simulation", {}, ["ap", "porch"], 0),
+        ("simulation", {"nat": True}, [], 1),
+        pytest.param("mininet", {"nat": True}, [], 1, marks=[pytest.mark.emulation, pytest.mark.patient]),
+    ],
+)
+def test_a_stations_broadcast_needs_an_access_point(fabric, keys, down, delivery_ratio, tmp_path):
+    protocol = tmp_path / "shouting.py"
+    protocol.write_text(SHOUTING)
+    spec = SITE | {
+        "architectures": [str(protocol)],
+        "network": WITH_PORCH,
+        "channel": [TWO_ACCESS_POINTS | {"loss_ratio": 0} | keys],
+        "sensor": [{"kind": "temperature", "period_s": 1, "devices": "a"}],
+        "fault": [{"kind": "crash", "device": name, "at_s": 0} for name in down],
+    }
+    summary = birdhouse.run(spec, fabric=fabric, out=tmp_path / "run", report=False).summary
+    assert summary.row["delivery_ratio_ever"] == delivery_ratio
+
+
+@pytest.mark.emulation
+@pytest.mark.patient
+def test_a_programs_multicast_reaches_the_other_stations_once():
+    with birdhouse.live(
+        {"network": WITH_PORCH, "channel": [TWO_ACCESS_POINTS], "sensor": SITE["sensor"]}
+    ) as net:
+        check_multicast(net, "a", ["b", "c", "ap", "porch"])
+        net.fault("crash", device="ap")
+        check_multicast(net, "a", ["b"])

@@ -6,6 +6,7 @@ import tomli_w
 import birdhouse
 from topologies.network.topology import build_topology
 from topologies.spec.reader import parse_spec
+from underlay.access.cell import Cell
 from underlay.paths.routes import Router
 
 CELL = {"name": "wifi", "profile": "wifi-good", "members": ["pi", "bed", "valve"]}
@@ -152,3 +153,14 @@ def test_a_valve_that_lost_its_access_point_misses_its_commands(tmp_path, device
     )
     fates = birdhouse.run(spec, fabric="simulation", out=tmp_path / "run", report=False).summary.ledger.fates
     assert fates.scheduled - fates.on_time == missed
+
+
+@pytest.mark.parametrize(("x_m", "repeater"), [(5, "pi"), (25, "shed")])
+def test_the_access_point_with_the_stronger_signal_repeats_broadcasts(x_m, repeater):
+    positions_m = {"pi": [0, 0], "shed": [30, 0], "bed": [x_m, 0], "valve": [x_m, 5]}
+    devices = [{"devices": name, "position_m": position_m} for name, position_m in positions_m.items()]
+    network = network_of(WITH_SHED | cell(members=list(positions_m)) | {"device": devices})
+    (channel,) = network.channels
+    wifi = Cell(channel, network.coverage(channel, seed=1))
+    served = {point: wifi.served_by(point, "bed", is_open=lambda *_: True) for point in ("pi", "shed")}
+    assert served == {"pi": [], "shed": []} | {repeater: ["valve"]}

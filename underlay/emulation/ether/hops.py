@@ -7,11 +7,12 @@ transceivers run (see `loop`). A packet's *fate* is its arrival time, or a negat
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from random import Random
 
 import msgspec
 
+from underlay.access.cell import Cell
 from underlay.access.channel import ChannelModel
 from underlay.access.contention import AccessUsage, ContendedChannel, model_of
 from underlay.access.gateways import Gateways, Uplink
@@ -35,6 +36,8 @@ VLAN_BYTES = 4
 _MAC_BYTES = 6
 _GROUP_BIT = 1
 """In a frame's first byte, this bit marks a broadcast or multicast address."""
+_LINK_LOCAL_GROUPS = bytes.fromhex("0180c20000")
+"""No bridge forwards a frame to these addresses (IEEE 802.1Q, table 8-1). The probes use one."""
 
 FrameClass = Callable[[memoryview], bool]
 """Whether an IP packet carries users' data."""
@@ -72,7 +75,7 @@ class Hop:
 
     __slots__ = (
         "cut", "cut_late", "dropped", "ends", "faults", "is_cut", "leads_out", "medium", "nat", "offered",
-        "out_fd", "refused", "source", "target", "written",
+        "out_fd", "refused", "repeater", "source", "target", "written",
     )  # fmt: skip
 
     def __init__(self, medium: str, source: str, target: str, out: Tap) -> None:
@@ -88,6 +91,8 @@ class Hop:
         """Says whether a frame passes the hop's NAT. None until the run starts, so that probes pass."""
         self.leads_out = False
         """Whether the NAT is at the far end. A frame that it drops has then been on the air."""
+        self.repeater: Transmitter | None = None
+        """The target's transmitter, if the hop leads from a Wi-Fi station to an access point."""
         # `HopTotals` explains the counters. `cut_late` counts the frames that were cut in flight.
         self.offered = self.cut = self.dropped = self.cut_late = self.refused = self.written = 0
 
@@ -215,11 +220,23 @@ class SharedChannel:
         for a, b in channel.pairs:
             for source, target in ((a, b), (b, a)):
                 hops[source].append(ChannelHop(channel, source, tap_at[channel.name, target]))
-        self.transmitters = [Transmitter(self, member, hops[member]) for member in channel.members]
+        self.transmitters = [
+            Transmitter(self, tap_at[channel.name, member], hops[member]) for member in channel.members
+        ]
         self.hops = [hop for transmitter in self.transmitters for hop in transmitter.hops]
+        self._hop_between = {(hop.source, hop.target): hop for hop in self.hops}
         for transmitter in self.transmitters:
-            tap_at[channel.name, transmitter.source].transmitter = transmitter
+            transmitter.tap.transmitter = transmitter
+        self.cell = Cell(channel, self._coverage)
+        for hop in self.hops:
+            if self.cell.is_uplink(hop.source, hop.target):
+                hop.repeater = tap_at[channel.name, hop.target].transmitter
         self._use(ChannelModel(channel.spec, channel.duty_cycle_ratio))
+
+    def is_open(self, source: str, target: str) -> bool:
+        """Whether the channel has this hop, and no fault cuts it."""
+        hop = self._hop_between.get((source, target))
+        return hop is not None and not hop.is_cut
 
     def restart(self) -> None:
         """Reset the model to the planned spec."""
@@ -304,11 +321,12 @@ class PrivateHops:
 class Transmitter:
     """A sender on a channel. Each frame is one transmission, which each receiver may lose independently."""
 
-    __slots__ = ("_by_mac", "_meter", "_shared", "hops", "private", "source")
+    __slots__ = ("_by_mac", "_meter", "_shared", "hops", "private", "source", "tap")
 
-    def __init__(self, shared: SharedChannel, source: str, hops: list[ChannelHop]) -> None:
+    def __init__(self, shared: SharedChannel, tap: Tap, hops: list[ChannelHop]) -> None:
         self._shared = shared
-        self.source = source
+        self.tap = tap
+        self.source = tap.port.device
         self.hops = hops
         self._by_mac = {hop.mac: [hop] for hop in hops}
 
@@ -331,10 +349,12 @@ class Transmitter:
         now_s: float,
         frame_class: FrameClass | None,
         decided: Callable[[list[Outcome]], None],
+        repeat_for: Collection[str] = (),
     ) -> None:
         """Transmit a frame. `decided` gets the outcome for each addressee, at once or when it is known.
 
         A group address means all receivers. If they are all cut, only a sleeper uses airtime.
+        A frame that an access point repeats reaches only the stations in `repeat_for`, and passes no NAT.
         """
         model = self._shared.model
         source = self.source
@@ -343,7 +363,10 @@ class Transmitter:
         if radio and radio.asleep:
             return
         addressees = self._addressees(frame)
-        hops = [hop for hop in addressees if hop.admits(frame, now_s)]
+        if repeat_for:
+            hops = [hop for hop in addressees if hop.target in repeat_for]
+        else:
+            hops = [hop for hop in addressees if hop.admits(frame, now_s)]
         is_group_address = frame[0] & _GROUP_BIT
         size_bytes = len(frame) - ETHERNET_BYTES - saved_bytes(frame, self._shared.channel.spec.elided_bytes)
         is_user_data = frame_class is not None and frame_class(memoryview(frame)[ETHERNET_BYTES:])
@@ -407,6 +430,12 @@ class Transmitter:
         """Return the sender's usage since the last call, followed by each receiver's."""
         yield from self._meter.read(self._shared.model, now_s, self._cuts())
         yield from self.private.usage(now_s)
+
+    def stations_for(self, frame: bytes, sender: str) -> frozenset[str]:
+        """The stations for which this access point repeats a frame that it has received from `sender`."""
+        if not frame[0] & _GROUP_BIT or frame.startswith(_LINK_LOCAL_GROUPS):
+            return frozenset()
+        return frozenset(self._shared.cell.served_by(self.source, sender, self._shared.is_open))
 
     def addressees_in_range(self, frame: bytes, now_s: float) -> list[ChannelHop]:
         in_range = self._shared.model.in_range

@@ -34,7 +34,7 @@ from typing import Any
 from underlay.access.transceiver import Transceiver
 from underlay.emulation.ether.drops import FrameDrops
 from underlay.emulation.ether.duplicates import Duplicates
-from underlay.emulation.ether.hops import ETHERNET_BYTES, FrameClass, Hop, LinkHop, Outcome, Tap
+from underlay.emulation.ether.hops import ETHERNET_BYTES, FrameClass, Hop, LinkHop, Outcome, Tap, Transmitter
 from underlay.emulation.ether.lag import BUCKETS_PER_S, LagHistogram
 from underlay.emulation.ether.pauses import PAUSE_S_MIN, Pauses
 from underlay.emulation.ether.tcp_clamp import TcpClamp
@@ -244,6 +244,16 @@ class EtherLoop:
             sender.carry(frame, now_s - self.origin_s, self._frame_class, decided)
             self.set_alarm()
 
+    def _repeat(self, access_point: Transmitter, frame: bytes, sender: str) -> None:
+        """Transmit a station's frame again, if it is a broadcast or multicast for other stations."""
+        stations = access_point.stations_for(frame, sender)
+        if stations:
+            now_s = monotonic()
+            decided = partial(self._on_decided, access_point.tap, frame, now_s, 0.0)
+            self.advance(now_s)
+            access_point.carry(frame, now_s - self.origin_s, self._frame_class, decided, stations)
+            self.set_alarm()
+
     def _pass_unmetered(self, tap: Tap, frame: bytes) -> bool:
         """Handle a frame if it is for `unmetered_port`. Only a cut, sleep or distance stops it."""
         if _udp_port(frame) != self.unmetered_port:
@@ -360,6 +370,8 @@ class EtherLoop:
                 hop.written += 1
                 bucket = int((now_s - due_s + waited_s) * BUCKETS_PER_S)
                 lags[bucket] = lags.get(bucket, 0) + 1
+                if hop.repeater is not None:
+                    self._repeat(hop.repeater, frame, hop.source)
 
 
 def _udp_port(frame: bytes) -> int | None:
