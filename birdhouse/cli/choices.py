@@ -8,7 +8,7 @@ from collections.abc import Sequence
 import msgspec
 
 from underlay.data.tables.ambiguity import Ambiguous, Choice
-from underlay.data.tables.options import TableOptions, flags_of
+from underlay.data.tables.options import TableOptions
 
 
 def with_commands(error: Ambiguous, arguments: Sequence[str]) -> str:
@@ -42,7 +42,8 @@ def _arguments_with_choice(choice: Choice, arguments: Sequence[str]) -> list[str
         elif flag != "--token":  # omit the secret, because messages end up in logs
             new_arguments.append(word)
     columns |= choice.options.column_map()
-    new_arguments += flags_of(msgspec.structs.replace(choice.options, columns=columns or ""))
+    options = msgspec.structs.replace(choice.options, columns=columns or "")
+    new_arguments += msgspec.structs.replace(choice, options=options).flags()
     for name, value in choice.parameters.items():
         new_arguments += ["--set", f"{name}={value}"]
     new_arguments += arguments[options_end:]

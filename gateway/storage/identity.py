@@ -20,7 +20,7 @@ from typing import Any
 from edge.observation import Observation, alternate_key
 from gateway.observations.formats.reading import device_name, kind_name
 from gateway.observations.formats.values import in_base_unit, times_in, unit_field
-from gateway.observations.readings import decode_reading, notes_of, whole_value
+from gateway.observations.readings import decode_reading, is_event, notes_of, whole_value
 from gateway.observations.validation import UNNUMBERED
 from gateway.storage.large_observations import stored_fingerprint, stored_observation, stored_time_s
 from underlay.data.meaning import base_unit, key_of, names_a_source, plain_names, unit_name
@@ -36,9 +36,9 @@ def content_of(observation: Observation) -> bytes:
     return _content(observation, _converted(_identifying_fields(observation, ignored)))
 
 
-def says_the_same(one: Observation, other: Observation) -> bool:
+def says_the_same(one: Observation, other: Observation, ignored: Sequence[str] = ()) -> bool:
     """Whether two observations with the same key have the same content. Either may omit the unit."""
-    ignored = (*notes_of(one.payload).bookkeeping, *notes_of(other.payload).bookkeeping)
+    ignored = (*ignored, *notes_of(one.payload).bookkeeping, *notes_of(other.payload).bookkeeping)
     fields = _identifying_fields(one, ignored)
     other_fields = _identifying_fields(other, ignored)
     if "unit" not in fields or "unit" not in other_fields:
@@ -48,8 +48,13 @@ def says_the_same(one: Observation, other: Observation) -> bool:
 
 
 def is_imported_as(row: Observation, stored: Observation) -> bool:
-    """Like `says_the_same`, but a file may also have a built-in sensor's reading in its decoded form."""
-    return says_the_same(row, stored) or _uncatalogued_contents(stored)[0] in _uncatalogued_contents(row)
+    """Like `says_the_same`, but either reading may have further columns.
+
+    A file may also have a built-in sensor's reading in its decoded form.
+    """
+    if says_the_same(row, stored, ignored=_further_columns(row, stored)):
+        return True
+    return _uncatalogued_contents(stored)[0] in _uncatalogued_contents(row)
 
 
 def repeats(live: Observation, stored: Observation) -> bool:
@@ -84,6 +89,24 @@ def live_keys(live: Observation) -> list[bytes]:
     if live.id.sequence == UNNUMBERED:
         return [identity_key, live.alternate_key()]
     return [live.alternate_key(), identity_key]  # as in an experiment's sink
+
+
+def _further_columns(one: Observation, other: Observation) -> list[str]:
+    """The columns beside the value that one reading has in addition to all those of the other."""
+    if is_event(one.payload) or is_event(other.payload):
+        return []
+    fewer, more = sorted((_columns(one), _columns(other)), key=len)
+    if not fewer or not fewer < more or "value" in more - fewer:
+        return []
+    return sorted(more - fewer)
+
+
+def _columns(observation: Observation) -> set[str]:
+    """The identifying fields without the unit, and the empty cells."""
+    value = whole_value(observation.payload)
+    cells = flattened(value) if isinstance(value, dict) else ()
+    empty = {name for name, cell in cells if cell in (None, "")}
+    return (_identifying_fields(observation, ()).keys() | empty) - {"unit"}
 
 
 def _identifying_fields(observation: Observation, ignored: Sequence[str]) -> dict[str, Any]:

@@ -97,6 +97,9 @@ def import_(
     keep_conflicts: Annotated[
         bool, typer.Option("--keep-conflicts", help="Accept a series with several values at one instant.")
     ] = False,
+    replace: Annotated[
+        bool, typer.Option("--replace", help="Delete stored values that differ at the same instant.")
+    ] = False,
     allow_deletions: Annotated[
         bool, typer.Option("--allow-deletions", help="Import even if retention then deletes readings.")
     ] = False,
@@ -133,6 +136,7 @@ def import_(
                 source=source,
                 bad_rows_max=bad_rows_max,
                 keep_conflicts=keep_conflicts,
+                replace=replace,
                 allow_deletions=allow_deletions,
                 dry_run=dry_run,
                 on_progress=on_progress,
@@ -199,6 +203,8 @@ def _text(result: ImportResult, *, dry_run: bool) -> str:
     stored = "none stored (dry run)" if dry_run else f"{result.new:,} new, {result.known:,} already stored"
     if result.resent:
         stored += f", {result.resent:,} confirmed after a retry"
+    if result.replaced:
+        stored += f", {counted(result.replaced, 'stored value')} replaced"
     id_line = f"import: {result.id}\n" if result.id else ""
     return (
         f"columns: {result.columns}\n"

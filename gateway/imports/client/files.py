@@ -10,13 +10,14 @@ from collections.abc import Callable, Iterable, Sequence
 from contextlib import closing
 from pathlib import Path
 
-from msgspec.structs import replace
+import msgspec
 
 from gateway import rules
 from gateway.api_client import ApiClient
 from gateway.cluster.config import DEFAULT_FOLDER
 from gateway.imports.client.capacity import check_room
 from gateway.imports.client.checking import InputFiles
+from gateway.imports.client.conflicts import check_conflicts, delete_outdated
 from gateway.imports.client.history import admin_client
 from gateway.imports.client.results import ImportFailed, ImportResult, OnProgress, Progress
 from gateway.imports.client.sorting import SortedReadings
@@ -34,6 +35,7 @@ from underlay.data.tables.opening.locations import InputName
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.series import summary
 from underlay.diagnostics import Diagnostic, report
+from underlay.errors import InputError
 from underlay.wording import counted
 
 _PROGRESS_READINGS = 10_000
@@ -54,6 +56,7 @@ def import_files(
     source: str = "",
     bad_rows_max: int = BAD_RECORDS_MAX,
     keep_conflicts: bool = False,
+    replace: bool = False,
     allow_deletions: bool = False,
     dry_run: bool = False,
     on_progress: OnProgress | None = None,
@@ -70,6 +73,7 @@ def import_files(
         source: a name under which the store remembers all of `table`. Default: recognise the headings.
         bad_rows_max: refuse the files if they have more bad rows.
         keep_conflicts: accept a series with several values at one instant.
+        replace: delete the stored values that differ from the files' at the same instant.
         allow_deletions: import even if retention then deletes readings to stay within a `keep_bytes`.
         dry_run: only read and check. This needs no store, but uses the schemas of one that runs.
         on_progress: called with an object that has `phase`, `done` and `total`.
@@ -85,6 +89,7 @@ def import_files(
         source=source,
         bad_rows_max=bad_rows_max,
         keep_conflicts=keep_conflicts,
+        replace=replace,
         allow_deletions=allow_deletions,
         dry_run=dry_run,
         on_progress=on_progress or (lambda _: None),
@@ -100,12 +105,15 @@ def run_import(
     source: str,
     bad_rows_max: int,
     keep_conflicts: bool,
+    replace: bool,
     allow_deletions: bool,
     dry_run: bool,
     on_progress: OnProgress,
     announce: Callable[[Diagnostic], None],
 ) -> ImportResult:
     """See `import_files`. Only a dry run may lack a client. `announce` is as in `upload.begin`."""
+    if replace and keep_conflicts:
+        raise InputError("cannot be combined with --keep-conflicts", key="--replace", hint="omit one of them")
     entries: list[ImportEntry] = []
     try:
         if client:
@@ -125,9 +133,13 @@ def run_import(
                 result, series = _read(inputs, reader, readings, on_progress)
             on_progress(Progress("checking", 0, result.readings))
             report([*inputs.diagnostics(result.readings), *_about_bad_rows(result)])
-            if client is None or dry_run or not result.readings:
+            if client is None or not result.readings:
                 return result
             check_units(client, reader.units)
+            if not keep_conflicts and not replace:
+                check_conflicts(client, readings)
+            if dry_run:
+                return result
             if not allow_deletions:
                 check_room(client, readings)
             description = ImportDescription(
@@ -137,12 +149,13 @@ def run_import(
                 interval_series=tuple(sorted(reader.interval_series)),
             )
             import_id = begin(client, description, readings.digest.digest(), entries, announce)
+            replaced = delete_outdated(client, readings) if replace else 0
             with closing(readings.ordered()) as ordered:
                 stored = upload(client, import_id, ordered, result.readings, on_progress)
     except OSError as error:
         problem = f"cannot sort the readings in {tempfile.gettempdir()}: {error.strerror}"
         raise ImportFailed(f"{problem} (TMPDIR selects another folder)") from error
-    return replace(result, id=import_id, new=stored.new, known=stored.known, resent=stored.resent)
+    return msgspec.structs.replace(result, id=import_id, replaced=replaced, **stored._asdict())
 
 
 def _read(

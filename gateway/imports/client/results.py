@@ -47,6 +47,8 @@ class ImportResult(msgspec.Struct, frozen=True):
     """For `undo_import`. Empty in a dry run, and without readings."""
     remembered: tuple[str, ...] = ()
     """The earlier imports whose schemas were used."""
+    replaced: int = 0
+    """The stored values that `replace` has deleted."""
 
 
 class Progress(msgspec.Struct, frozen=True):

@@ -44,9 +44,14 @@ class ImportWriter:
         self._failure: Answer | None = None
 
     def run(self, ctx: Context) -> None:
-        from gateway.imports.server.storing import ImportScripts  # noqa: PLC0415 (it loads NumPy)
+        from gateway.imports.server.conflicts import ConflictScripts  # noqa: PLC0415 (they load NumPy)
+        from gateway.imports.server.storing import ImportScripts  # noqa: PLC0415
 
-        scripts = ImportScripts(ctx, self._recorder, self._request, self._on_newest, pack=self._pack)
+        scripts: ConflictScripts | ImportScripts
+        if self._request.compare:
+            scripts = ConflictScripts(self._request.readings)
+        else:
+            scripts = ImportScripts(ctx, self._recorder, self._request, self._on_newest, pack=self._pack)
         waiting = iter(scripts)
         token = self._request.token
 

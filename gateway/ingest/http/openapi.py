@@ -31,6 +31,7 @@ from gateway.storage.deletion.messages import (
     Selection,
 )
 from gateway.storage.import_records.catalogue import ImportDescription, ImportEntry, State
+from gateway.storage.import_records.conflicts import Conflicts
 from gateway.storage.import_records.readings import ImportCounts
 from gateway.storage.picture_search import Search, SearchProgress
 from gateway.storage.receipts import Offers, Receipts
@@ -63,6 +64,7 @@ _BODIES: dict[str, Content] = {
         "`birdhouse import` also sends a map of packed blocks."
     },
     "POST /imports/size": {MSGPACK: "The same as for /imports."},
+    "POST /imports/conflicts": {MSGPACK: "The same as for /imports."},
     "PUT /imports/{id_}": {JSON: ImportDescription},
     "POST /imports/{id_}/readings": {MSGPACK: "The same as for /imports."},
     "POST /retention/limits": {JSON: Confirmation},
@@ -80,6 +82,7 @@ _ANSWERS: dict[str, Content] = {
     "POST /devices/{device}/offers/search": {JSON: SearchProgress},
     "POST /imports": {JSON: ImportCounts},
     "POST /imports/size": {JSON: dict[str, int]},
+    "POST /imports/conflicts": {JSON: Conflicts},
     "GET /imports": {JSON: list[ImportEntry]},
     "PUT /imports/{id_}": {JSON: Begun},
     "POST /imports/{id_}/readings": {JSON: ImportCounts},

@@ -47,6 +47,8 @@ class Import(Message, frozen=True, array_like=True, tag=20):
     """Store nothing, and answer with the size of the new readings by kind."""
     import_id: str = ""
     """The import's id in the catalogue. Without an id, the readings cannot be undone."""
+    compare: bool = False
+    """Store nothing, and answer with `Conflicts`."""
 
 
 class AskBudgets(Message, frozen=True, array_like=True, tag=21):

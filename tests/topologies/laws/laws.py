@@ -300,7 +300,11 @@ def a_fault_that_matters_is_named(case, runs):
         without = runs.of(spec | {name: spec[name][:n] + spec[name][n + 1 :]}).summary.ledger.fates
         gain = without.on_time - summary.ledger.fates.on_time
         noise = 2 + 3 * sqrt(2 * (without.scheduled - without.on_time))
-        assert 2 * costs[f"{name}[{n}]"].missed_at_most >= gain - noise, (gain, costs, summary.ledger.main_reason)
+        assert 2 * costs[f"{name}[{n}]"].missed_at_most >= gain - noise, (
+            gain,
+            costs,
+            summary.ledger.main_reason,
+        )
 
 
 def the_last_frame_of_the_playback_is_the_table(case, runs):

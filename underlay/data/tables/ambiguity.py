@@ -21,6 +21,12 @@ class Choice(msgspec.Struct, frozen=True):
     options: TableOptions = TableOptions()
     parameters: dict[str, str] = {}
     """The job's parameters, as given with `--set`."""
+    switches: tuple[str, ...] = ()
+    """Boolean arguments of the command itself, such as `keep_conflicts`."""
+
+    def flags(self) -> list[str]:
+        """The options and switches as arguments of a command."""
+        return [*flags_of(self.options), *(f"--{name.replace('_', '-')}" for name in self.switches)]
 
     def arguments(self) -> str:
         """The choice as arguments of `birdhouse.query`.
@@ -34,6 +40,7 @@ class Choice(msgspec.Struct, frozen=True):
             arguments.append(f"table=TableOptions({', '.join(options)})")
         if self.parameters:
             arguments.append(f"parameters={self.parameters!r}")
+        arguments += (f"{name}=True" for name in self.switches)
         return ", ".join(arguments)
 
 
@@ -58,7 +65,7 @@ class Ambiguous(InputError):
         super().__init__(problem, file=file)
         self.choices = tuple(choices)
         # For callers that reword errors, as a spec's checks do.
-        self.hint = "use " + " or ".join(shlex.join(flags_of(choice.options)) for choice in choices)
+        self.hint = "use " + " or ".join(shlex.join(choice.flags()) for choice in choices)
 
     @property
     def question(self) -> str:

@@ -24,24 +24,32 @@ _decoder = msgspec.msgpack.Decoder(_Rows | dict[bytes, bytes])
 def add_imports(app: FastAPI, node: NodeClient, bodies: BodyReader) -> None:
     """Register the endpoints."""
 
-    async def handle(request: Request, *, measure: bool, import_id: str = "") -> Response:
+    async def handle(
+        request: Request, *, measure: bool = False, compare: bool = False, import_id: str = ""
+    ) -> Response:
         async with bodies.read(request, LIMITS.message_bytes_max) as body:
             try:
                 readings = _decoder.decode(body)
             except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
                 raise Problem(400, f"not a batch of readings: {error}") from error
             _validate(readings)
-            return _if_open(import_id, await node.store(readings, measure=measure, import_id=import_id))
+            answer = await node.store(readings, measure=measure, compare=compare, import_id=import_id)
+            return _if_open(import_id, answer)
 
     @app.post("/api/v1/imports")
     async def import_readings(request: Request) -> Response:
         """Store readings that cannot be undone. Returns 200 once all are stored; safe to repeat."""
-        return await handle(request, measure=False)
+        return await handle(request)
 
     @app.post("/api/v1/imports/size")
     async def measure_readings(request: Request) -> Response:
         """The bytes that importing these readings would add, by kind. Stores nothing."""
         return await handle(request, measure=True)
+
+    @app.post("/api/v1/imports/conflicts")
+    async def compare_readings(request: Request) -> Response:
+        """The stored readings that have other values at these readings' instants. Stores nothing."""
+        return await handle(request, compare=True)
 
     @app.get("/api/v1/imports")
     async def list_imports() -> Response:
@@ -60,7 +68,7 @@ def add_imports(app: FastAPI, node: NodeClient, bodies: BodyReader) -> None:
     @app.post("/api/v1/imports/{id_}/readings")
     async def add_readings(request: Request, id_: _ImportId) -> Response:
         """Store readings of an import. Returns 200 once all are stored; safe to repeat."""
-        return await handle(request, measure=False, import_id=id_)
+        return await handle(request, import_id=id_)
 
     @app.post("/api/v1/imports/{id_}/complete")
     async def complete_import(id_: _ImportId) -> Response:

@@ -70,7 +70,7 @@ class TableRow(NamedTuple):
         moment = datetime.fromtimestamp(self.first.t_event, UTC).isoformat()
         return (
             f"{self.first.device} has conflicting readings at {moment}, and the store cannot tell which "
-            "share a row; undo the outdated import (`birdhouse imports list`), or read one column at a time"
+            "share a row; import the right file with --replace, or read one column at a time"
         )
 
 

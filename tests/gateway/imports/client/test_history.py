@@ -108,8 +108,9 @@ def test_an_option_that_may_not_carry_over_is_a_question(load, text, options, na
     with pytest.raises(Ambiguous) as question:
         load({name: text})
     assert question.value.choices[0].options == TableOptions(**options[-1])
+    later = text.replace("2025-", "2026-")  # The same instants would contradict the stored values.
     for choice in question.value.choices:
-        load({name: text}, dry_run=True, **{key: getattr(choice.options, key) for key in options[0]})
+        load({name: later}, dry_run=True, **{key: getattr(choice.options, key) for key in options[0]})
 
 
 def test_units_and_devices_do_not_depend_on_what_else_is_imported(load):

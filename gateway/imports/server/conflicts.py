@@ -1,0 +1,172 @@
+"""Finds the stored readings that have an imported reading's series and instant, but say something else.
+
+Events may share an instant, and a gap record has no value, so neither contradicts anything. Readings with
+different sequence numbers are different readings too.
+
+The scripts only read, and may raise `DamagedBlock`. A *remainder* has the other cells of an imported row
+(`gateway.storage.import_records.tables`).
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from functools import partial
+from itertools import groupby
+
+import numpy as np
+
+from edge.observation import Observation, series_prefix
+from gateway.observations.formats.values import in_base_unit, unit_of
+from gateway.observations.readings import GAP_PAYLOAD, is_event, json_value, whole_value
+from gateway.observations.validation import UNNUMBERED_MIN
+from gateway.storage.deletion.digests import Digests, block_digests, loose_digests
+from gateway.storage.deletion.messages import PreviewPart
+from gateway.storage.identity import flattened, is_imported_as, says_the_same
+from gateway.storage.import_records.conflicts import Conflict, Conflicts
+from gateway.storage.import_records.readings import Readings
+from gateway.storage.import_records.tables import READINGS, REMAINDER_KIND, checksum
+from gateway.storage.large_observations import stored_observation
+from gateway.storage.script import Script
+from gateway.storage.series.block import Block, Floats
+from gateway.storage.series.codec import decode_block
+from gateway.storage.series.reader import read_page
+
+_Stored = dict[bytes, Observation]
+"""Readings of one series, by key."""
+_NO_DIGESTS: Digests = np.zeros(0, np.uint64)
+
+
+class ConflictScripts:
+    """Compares the readings of one request with the store."""
+
+    def __init__(self, readings: Readings) -> None:
+        self._readings = readings
+        self._found = Conflicts()
+
+    def __iter__(self) -> Iterator[Script[None]]:
+        """A script for each block, or for each series' rows."""
+        if isinstance(self._readings, dict):
+            for key, value in self._readings.items():
+                block = decode_block(key, value)
+                if block.kind != REMAINDER_KIND:
+                    yield self._compare_block(block)
+        else:
+            values = filter(_has_value, (reading.observation for reading in self._readings))
+            for _, rows in groupby(values, lambda row: (row.id.device, row.kind)):
+                yield self._compare_rows(list(rows))
+
+    def outcome(self) -> Conflicts:
+        return self._found
+
+    def _compare_block(self, block: Block) -> Script[None]:
+        """Find the instants that need a closer look by column. A repeated import has none."""
+        others = yield from _stored_at(block.series, block.t_event, skipped=block_digests(block))
+        suspects = block.take(np.isin(block.t_event, [other.t_event for other in others.values()]))
+        rows = list(filter(_has_value, suspects.observations()))
+        if rows:
+            yield from self._compare_rows(rows)
+
+    def _compare_rows(self, rows: list[Observation]) -> Script[None]:
+        device, kind = rows[0].id.device, rows[0].kind
+        stored = yield from _stored_at(series_prefix(device, kind), _times_s(rows))
+        stored_by_time, rows_by_time = _by_time(stored.values()), _by_time(rows)
+        outdated = {
+            key: old
+            for key, old in stored.items()
+            if _has_value(old) and _is_contradicted(old, rows_by_time[old.t_event])
+        }
+        outdated_by_time = _by_time(outdated.values())
+        for row in rows:
+            rivals = list(filter(partial(_share_instant, row), outdated_by_time[row.t_event]))
+            if rivals and not any(is_imported_as(row, old) for old in stored_by_time[row.t_event]):
+                self._count(row, rivals[0])
+        if outdated:
+            remainders = yield from _stored_at(
+                series_prefix(device, REMAINDER_KIND), _times_s(outdated.values())
+            )
+            self._outdate(outdated)
+            self._outdate(
+                {key: row for key, row in remainders.items() if _lists(row, outdated_by_time[row.t_event])}
+            )
+
+    def _count(self, row: Observation, old: Observation) -> None:
+        self._found.count += 1
+        if self._found.first is None:
+            payloads = json_value(old.payload), json_value(row.payload)
+            self._found.first = Conflict(row.id.device, row.kind, row.t_event, *payloads)
+
+    def _outdate(self, readings: _Stored) -> None:
+        if readings:
+            first = next(iter(readings.values()))
+            digests = loose_digests({key: reading.encode() for key, reading in readings.items()})
+            part = PreviewPart(first.id.device, first.kind, min(readings), max(readings), digests.tobytes())
+            self._found.outdated.append(part)
+
+
+def _stored_at(series: bytes, times_s: Floats, skipped: Digests = _NO_DIGESTS) -> Script[_Stored]:
+    """Read a series at these sorted times, except for large observations and the `skipped` packed rows."""
+    found: _Stored = {}
+
+    def key_at(position: int) -> bytes:
+        return b"%b%017.3f" % (series, times_s[position])
+
+    def key_after(position: int) -> bytes:
+        return key_at(position) + b"\xff"
+
+    start, end = key_at(0), key_after(-1)
+    wanted_s = set(times_s.tolist())
+    while start < end:
+        page = yield from read_page(start, end, has_blocks=True)
+        for key, value in page.loose.items():
+            reading = stored_observation(value)
+            if reading and reading.t_event in wanted_s and key.startswith(reading.key()):
+                found[key] = reading
+        for block in page.blocks():
+            rows = block.take(np.isin(block.t_event, times_s) & ~np.isin(block_digests(block), skipped))
+            found.update(zip(rows.entry_keys(), rows.observations(), strict=True))
+        # The store may have far more readings than the import, so skip to its next time.
+        position = bisect_left(range(len(times_s)), page.end, key=key_after)
+        start = max(page.end, key_at(position)) if position < len(times_s) else end
+    return found
+
+
+def _times_s(readings: Iterable[Observation]) -> Floats:
+    return np.unique([reading.t_event for reading in readings])
+
+
+def _by_time(readings: Iterable[Observation]) -> defaultdict[float, list[Observation]]:
+    by_time = defaultdict(list)
+    for reading in readings:
+        by_time[reading.t_event].append(reading)
+    return by_time
+
+
+def _has_value(reading: Observation) -> bool:
+    return reading.payload != GAP_PAYLOAD and not is_event(reading.payload)
+
+
+def _share_instant(row: Observation, old: Observation) -> bool:
+    numbers = row.id.sequence, old.id.sequence
+    return row.id.sequence == old.id.sequence or max(numbers) >= UNNUMBERED_MIN
+
+
+def _is_contradicted(old: Observation, rows: Sequence[Observation]) -> bool:
+    """Whether an import has rows for a stored reading's instant, and that reading is not among them."""
+    rows = [row for row in rows if _share_instant(row, old)]
+    return bool(rows) and not any(row.payload == old.payload or says_the_same(row, old) for row in rows)
+
+
+def _lists(remainder: Observation, readings: Iterable[Observation]) -> bool:
+    """Whether a remainder belongs to the row of one of these readings."""
+    cells = whole_value(remainder.payload)
+    listed = cells.get(READINGS, ()) if isinstance(cells, dict) else ()
+    for reading in readings:
+        value = whole_value(reading.payload)
+        fields = value if isinstance(value, dict) else {"value": value}
+        for _, cell in flattened(fields):
+            spellings = cell, in_base_unit(cell, unit_of(fields))
+            if any(checksum(reading.kind, number) in listed for number in spellings):
+                return True
+    return False
