@@ -8,7 +8,8 @@ HEADER_GUESSED = Rule("header-guessed", "assumption", "A line that is not read a
 TIME_COLUMN_GUESSED = Rule("time-column-guessed", "assumption", "Two columns could be the time, and differ.")
 TIME_FORMAT_GUESSED = Rule("time-format-guessed", "assumption", "The format of the times was guessed.")
 UTC_ASSUMED = Rule("utc-assumed", "assumption", "The times have no time zone and are read as UTC.")
-DATED_DEVICES = Rule("dated-devices", "assumption", "Files named after dates are read as different devices.")
+DATED_DEVICES = Rule("dated-devices", "assumption", "Files whose names differ only in a date are one device.")
+SEVERAL_SHEETS = Rule("several-sheets", "assumption", "Sheets with the same headings are read together.")
 FILES_AS_DEVICES = Rule(
     "files-as-devices", "assumption", "Each file is read as a device, although several may share one."
 )

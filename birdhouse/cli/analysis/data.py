@@ -40,7 +40,7 @@ _FLAGS: dict[str, tuple[Any, str, str]] = {
     "separator": (str, "CHAR", "The character between cells, or tab."),
     "decimal": (str, "CHAR", "The decimal point or comma."),
     "encoding": (str, "NAME", "The text encoding, such as cp1252."),
-    "sheet": (str, "NAME", "The sheet of a workbook."),
+    "sheet": (str, "NAME", "The sheet of a workbook; several as May/June, or * for all."),
     "header_line": (int, "N", "The line with the column names; 0 if there is none."),
     "shape": (str, "SHAPE", "readings (series of values) or events (one record per row)."),
 }

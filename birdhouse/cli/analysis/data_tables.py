@@ -23,6 +23,7 @@ from underlay.data.tables.columns.views import Wanted, as_rows
 from underlay.data.tables.detecting.headers import header_line_of
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.blocks import blocks
+from underlay.data.tables.opening.sheet_paths import with_sheet_name
 from underlay.data.tables.options import TableOptions, flags_of
 from underlay.data.tables.parsing.times import FORMATS
 from underlay.data.tables.parsing.undated import with_year_note
@@ -57,7 +58,9 @@ def print_look(
     if not files:
         raise InputError("is empty", file=names[0])
     name_of = dict(zip(inputs, names, strict=True))
-    labels = {path.absolute(): name_of.get(str(path), str(path)) for path in plan.paths}
+    labels = {
+        path.absolute(): with_sheet_name(name_of.get(str(path), str(path)), path) for path in plan.read_paths
+    }
     survey = _survey(plan.tables)
     if survey.left_out and not survey.readings and not survey.events:
         raise InputError(f"no row can be read; {survey.examples[0]}", file=", ".join(names[:3]))

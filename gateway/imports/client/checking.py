@@ -15,8 +15,9 @@ from msgspec.structs import replace
 
 from gateway import rules
 from gateway.api_client import ApiClient
+from gateway.imports.client.earlier_devices import EarlierDevices
 from gateway.imports.client.repeats import check_repeats
-from gateway.imports.client.sources import Remembered, SourceMemory, stated_options
+from gateway.imports.client.sources import Remembered, SourceMemory, catalogue_name, stated_options
 from gateway.imports.client.uncatalogued import continued_layouts, with_stored_labels
 from gateway.imports.client.unit_clashes import check_losses
 from gateway.mapreduce.aggregates import Count
@@ -30,7 +31,7 @@ from gateway.mapreduce.output.diagnosis import diagnose
 from gateway.mapreduce.output.results import Result
 from gateway.storage.import_records.catalogue import ImportEntry
 from underlay.data.meaning import QUANTITIES, is_one_of
-from underlay.data.rules import COLUMN_GUESSED, DUPLICATES, NON_NUMERIC, YEAR_GUESSED
+from underlay.data.rules import COLUMN_GUESSED, DATED_DEVICES, DUPLICATES, NON_NUMERIC, YEAR_GUESSED
 from underlay.data.tables.ambiguity import Ambiguous, Choice
 from underlay.data.tables.checking.series_rules import as_device
 from underlay.data.tables.columns.devices import may_be_shared
@@ -39,9 +40,11 @@ from underlay.data.tables.copies import EACH_FILE
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.empty_files import without_empty
 from underlay.data.tables.opening.locations import InputName, input_files
+from underlay.data.tables.opening.sheet_paths import sheet_of
 from underlay.data.tables.options import MissedKeys, TableOptions
 from underlay.data.tables.schema import embedded
 from underlay.data.tables.schema_saving import schemas_of
+from underlay.data.tables.sheet_selection import sheets_of
 from underlay.data.tables.survey import about_duplicates
 from underlay.data.tables.uncatalogued_names import may_be_renamed
 from underlay.diagnostics import Diagnostic
@@ -88,12 +91,17 @@ class InputFiles:
         self._source = with_table(source, self._memory.options)
         self._plan = InputPlan()
         self._client = client
+        self._earlier_devices = EarlierDevices(client, entries) if client else None
+        self._renamed: list[Path] = []
+        """The files that got their devices from earlier imports."""
         self.continued: list[Path] = []
         """The files that keep the names under which release 0.3.0 stored their readings."""
         self.files: list[InputFile] = []
         self.remembered: dict[Remembered, list[Path]] = {}
         with as_bad_file():
-            divided = self._memory.divide(without_empty(input_files(names, text=False)))
+            paths = without_empty(input_files(names, text=False))
+            sheets = sheets_of(paths, self._memory.options)
+            divided = self._memory.divide([sheet for path in paths for sheet in sheets.get(path, [path])])
         for (earlier, code_page), own_paths in divided.items():
             self._add(own_paths, earlier, code_page)
         check_devices(self._plan)
@@ -126,7 +134,7 @@ class InputFiles:
             plan = plan_inputs(paths, expected)
         tables = {}
         layouts = {}
-        for path, table, layout in zip(plan.paths, plan.files, plan.layouts, strict=True):
+        for path, table, layout in zip(plan.read_paths, plan.files, plan.layouts, strict=True):
             if layout is None or table.layout is None:  # an empty export
                 continue
             layout = replace(layout, column_units={})  # a stored cell keeps the unit of its heading
@@ -148,6 +156,12 @@ class InputFiles:
             )
             tables[path] = _as_stored(replace(table, layout=as_read))
             layouts[path] = layout
+        for path, layout in self._with_earlier_devices(layouts).items():
+            names = {"device_name": layout.device_name, "device_prefix": layout.device_prefix}
+            as_read = replace(tables[path].layout or layout, **names).noting(replacing=DATED_DEVICES)
+            tables[path] = replace(tables[path], layout=as_read)
+            layouts[path] = layout
+            self._renamed.append(path)
         for path, layout in self._former_layouts(layouts, earlier, expected.missed_keys).items():
             tables[path] = _as_stored(replace(tables[path], layout=layout))
             layouts[path] = layout
@@ -166,6 +180,15 @@ class InputFiles:
             files=(*self._plan.files, *tables.values()),
             layouts=(*self._plan.layouts, *layouts.values()),
         )
+
+    def _with_earlier_devices(self, layouts: dict[Path, Layout]) -> dict[Path, Layout]:
+        device = stated_options(self._memory.options).device
+        if self._earlier_devices is None or device not in ("", EACH_FILE):
+            return {}
+        if device == EACH_FILE:
+            sheets = {path: layout for path, layout in layouts.items() if sheet_of(path)}
+            return self._earlier_devices.renamed(sheets, joins=False)
+        return self._earlier_devices.renamed(layouts)
 
     def _former_layouts(
         self, layouts: dict[Path, Layout], earlier: Remembered | None, missed: MissedKeys
@@ -211,6 +234,9 @@ class InputFiles:
         if self.continued:
             files = abridged_list([path.name for path in dict.fromkeys(self.continued)], 3)
             yield rules.SCHEMA_REMEMBERED(f"kept the names under which the store has readings of {files}")
+        if self._renamed:
+            files = abridged_list(list(dict.fromkeys(path.name for path in self._renamed)), 3)
+            yield rules.SCHEMA_REMEMBERED(f"kept the devices of earlier imports for {files}")
         for earlier, paths in self.remembered.items():
             files = abridged_list([path.name for path in paths], 3)
             message = f"read {files} with the schema of import {earlier.import_id}"
@@ -253,7 +279,7 @@ def _confirm_names(path: Path, layout: Layout, earlier: Remembered | None) -> No
     Imported alone, it would get other names. Raises Ambiguous unless an earlier import used the same names.
     """
     name = layout.device_name or layout.device_prefix
-    if earlier and earlier.source.files.get(str(path)) == name:
+    if earlier and earlier.source.files.get(catalogue_name(path)) == name:
         return
     choices = [Choice(f"they are different devices, here named {name}...", TableOptions(device=EACH_FILE))]
     if may_be_shared(layout):

@@ -21,7 +21,7 @@ from gateway.imports.client.conflicts import check_conflicts, delete_outdated
 from gateway.imports.client.history import admin_client
 from gateway.imports.client.results import ImportFailed, ImportResult, OnProgress, Progress
 from gateway.imports.client.sorting import SortedReadings
-from gateway.imports.client.sources import stated_options
+from gateway.imports.client.sources import catalogue_name, stated_options
 from gateway.imports.client.tables import TableReader
 from gateway.imports.client.units import check_units
 from gateway.imports.client.upload import begin, read_history, upload
@@ -204,7 +204,7 @@ def _sources(inputs: InputFiles, series: _SeriesBySchema, name: str) -> tuple[Im
                 kinds=tuple(sorted({kind for _, kind in stored} - {REMAINDER_KIND})),
                 name=_as_unicode(name),
                 files={
-                    _as_unicode(path): _as_unicode(layout.device_name or layout.device_prefix)
+                    _as_unicode(catalogue_name(path)): _as_unicode(layout.device_name or layout.device_prefix)
                     for path, layout in layouts.items()
                 },
                 options=stated_options(files[0].options),

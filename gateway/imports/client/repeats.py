@@ -28,7 +28,7 @@ from gateway.imports.client.samples import (
     has_value,
     sample_of,
 )
-from gateway.imports.client.sources import Remembered, headings_of, newest_first
+from gateway.imports.client.sources import Remembered, catalogue_name, headings_of, newest_first
 from gateway.observations.formats.reading import device_name
 from gateway.storage.identity import flattened
 from gateway.storage.import_records.catalogue import ImportEntry
@@ -101,16 +101,18 @@ def check_repeats(
         names = _possible_names(layout, alike, has_stated_device=has_stated_device)
         unchanged, changed = _by_layout(path, layout, alike)
         own_name = layout.device_name or layout.device_prefix
-        was_read_this_way = any(earlier.source.files.get(str(path)) == own_name for earlier in unchanged)
+        was_read_this_way = any(
+            earlier.source.files.get(catalogue_name(path)) == own_name for earlier in unchanged
+        )
         if not keep_conflicts and not was_read_this_way:
             to_undo = []
             for former, imports in changed:
-                devices = list(_repeated_devices(pages, path, former, imports, names))
+                devices = list(repeated_devices(pages, path, former, imports, names))
                 to_undo += _having(imports, devices)
             if to_undo:
                 raise ReadDifferently(path, to_undo)
         if layout.device < 0 and len(names) > 1:
-            for device in _repeated_devices(pages, path, layout, unchanged, names):
+            for device in repeated_devices(pages, path, layout, unchanged, names):
                 earlier = _having(unchanged, [device])[0]
                 raise _same_logger(path, earlier, names[device], is_alone=len(files) == 1)
 
@@ -230,7 +232,7 @@ class _Evidence:
         return len(self.equal_values) >= _DISTINCT_MIN
 
 
-def _repeated_devices(
+def repeated_devices(
     pages: StoredPages, path: Path, layout: Layout, imports: Sequence[Remembered], names: dict[str, str]
 ) -> Iterator[str]:
     """Yield the stored devices that already have the file's rows.

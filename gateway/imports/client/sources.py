@@ -11,6 +11,7 @@ kind of a column that is only called `value`.
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -31,6 +32,7 @@ from underlay.data.tables.detecting.partial_schemas import fits
 from underlay.data.tables.detecting.styles import grouped
 from underlay.data.tables.device_patterns import SUFFIXES, is_pattern, matched_device
 from underlay.data.tables.layout import Layout
+from underlay.data.tables.opening.sheet_paths import with_sheet_name
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.parsing.cells import name_of
 from underlay.data.tables.schema import Schema, read_schema, stated
@@ -100,7 +102,7 @@ class Remembered:
         return replace(layout, units={kind: targets for kind, targets in units.items() if targets})
 
     def _with_earlier_device(self, path: Path, layout: Layout) -> Layout:
-        earlier_name = self.source.files.get(str(path))
+        earlier_name = self.source.files.get(catalogue_name(path))
         if layout.device >= 0:
             if earlier_name is None:
                 return layout
@@ -217,7 +219,7 @@ class SourceMemory:
                 if not fits(for_later_files(earlier.schema), names):
                     continue
             same_device = bool(device) and device_name(device) in earlier.source.devices
-            same_path = str(path) in earlier.source.files
+            same_path = catalogue_name(path) in earlier.source.files
             # Tuples compare from the left, so the strongest evidence comes first.
             likeness = (
                 same_device,
@@ -274,8 +276,18 @@ def newest_first(entries: Sequence[ImportEntry]) -> Iterator[Remembered]:
                 source=source,
                 schema=schema,
                 headings=headings_of([column.heading for column in schema.columns]),
-                file_names=frozenset(map(os.path.basename, source.files)),
+                file_names=frozenset(os.path.basename(file_in(name)) for name in source.files),
             )
+
+
+def catalogue_name(path: Path) -> str:
+    """The key of a file or a sheet in `ImportedSource.files`."""
+    return with_sheet_name(str(path), path)
+
+
+def file_in(name: str) -> str:
+    """The path in a `catalogue_name`, without the sheet."""
+    return re.sub(r"\[[^][]*\]$", "", name)
 
 
 def headings_of(names: Sequence[str]) -> frozenset[str]:

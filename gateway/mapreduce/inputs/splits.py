@@ -39,6 +39,7 @@ from underlay.data.tables.opening.blocks import BLOCK_BYTES, END, count_lines, p
 from underlay.data.tables.opening.containers import unpacked
 from underlay.data.tables.opening.empty_files import without_empty
 from underlay.data.tables.opening.locations import InputName, input_files, input_path, pinned_name
+from underlay.data.tables.opening.sheet_paths import with_sheet_name
 from underlay.data.tables.options import MissedKeys, TableOptions
 from underlay.errors import InputError, RunFailed
 from underlay.messages import FRAME_BYTES_MAX, MESSAGE_BYTES_MAX
@@ -276,6 +277,15 @@ class ExpectedInput(msgspec.Struct, frozen=True):
                 raise BadFile(problem, file=path, hint=hint)
         return list(map(by_path.get, paths))
 
+    def with_sheets(self, paths: Sequence[Path]) -> list[Path]:
+        """Replace workbooks by the sheets that the job reads. Raises InputError."""
+        if not any(map(self.is_table, paths)):
+            return list(paths)
+        from underlay.data.tables.sheet_selection import sheets_of  # noqa: PLC0415 (imports numpy)
+
+        sheets = sheets_of(list(filter(self.is_table, paths)), self.options, self.kind, self.wanted)
+        return [sheet for path in paths for sheet in sheets.get(path, [path])]
+
     def is_table(self, path: Path) -> bool:
         if path.suffix in (".csv", ".jsonl", ".ndjson"):
             return True
@@ -302,6 +312,8 @@ class InputPlan(msgspec.Struct, frozen=True):
     """Whether `duplicates.planning` has marked the copies."""
     may_fork: bool = True
     """Whether the search for copies may start processes."""
+    read_paths: tuple[Path, ...] = ()
+    """The path of each of `files`, as the user has named it. A workbook may have one for each sheet."""
 
     @property
     def tables(self) -> tuple[FileSplit, ...]:
@@ -359,13 +371,14 @@ def plan_inputs(inputs: Inputs, expected: ExpectedInput | None = None) -> InputP
     if isinstance(inputs, InputPlan):
         return inputs
     expected = expected or ExpectedInput()
-    files_are_devices = is_pattern(expected.options.device)
+    given = expected.options
+    files_are_devices = is_pattern(given.device)
     if expected.options.device == EACH_FILE:
         expected = replace(expected, options=replace(expected.options, device=""))
     with as_bad_file():
         paths = input_files(inputs, text=not expected.records)
-        paths_to_read = without_empty(paths, expected.is_table)
-        layouts = expected.layouts_of(paths_to_read)
+        paths_to_read = expected.with_sheets(without_empty(paths, expected.is_table))
+        layouts = _as_one_input(paths_to_read, expected.layouts_of(paths_to_read), given)
         views = [layout and view(layout, expected.wanted) for layout in layouts]
         files = (
             FileSplit(
@@ -373,7 +386,23 @@ def plan_inputs(inputs: Inputs, expected: ExpectedInput | None = None) -> InputP
             )
             for path, name, layout in zip(paths_to_read, _distinct_names(paths_to_read), views, strict=True)
         )
-        return InputPlan(tuple(paths), tuple(files), tuple(layouts), files_are_devices)
+        return InputPlan(
+            tuple(paths), tuple(files), tuple(layouts), files_are_devices, read_paths=tuple(paths_to_read)
+        )
+
+
+def _as_one_input(
+    paths: list[Path], layouts: list[Layout | None], options: TableOptions
+) -> list[Layout | None]:
+    """Join the devices of dated files, and note which sheets are read together."""
+    tables = {path: layout for path, layout in zip(paths, layouts, strict=True) if layout}
+    if not tables:
+        return layouts
+    from underlay.data.tables.checking.dated_files import with_dated_devices  # noqa: PLC0415 (imports numpy)
+    from underlay.data.tables.sheet_selection import with_sheet_notes  # noqa: PLC0415
+
+    tables = with_sheet_notes(with_dated_devices(tables, options), options)
+    return list(map(tables.get, paths))
 
 
 def split_files(
@@ -426,7 +455,8 @@ def _distinct_names(paths: Sequence[Path]) -> list[str]:
     for path in absolute_paths:
         folders.setdefault(path.name, []).append(path.parent)
     common = {name: os.path.commonpath(paths) for name, paths in folders.items()}
-    return [str(path.relative_to(common[path.name])) for path in absolute_paths]
+    names = (str(path.relative_to(common[path.name])) for path in absolute_paths)
+    return list(map(with_sheet_name, names, paths))
 
 
 def as_one_split(files: Sequence[FileSplit]) -> FileSplit:

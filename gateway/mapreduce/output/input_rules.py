@@ -7,7 +7,6 @@ same time. An *era* is a range of years, in which the readings are counted.
 from __future__ import annotations
 
 import os
-import re
 import shlex
 from collections.abc import Iterator
 from datetime import UTC, datetime
@@ -29,7 +28,7 @@ from gateway.mapreduce.model.joining import NearestJoin
 from gateway.mapreduce.model.operators import Grouping
 from gateway.mapreduce.output.copies import about_copies
 from gateway.mapreduce.output.results import iso_time
-from underlay.data.rules import CONFLICTS, DATED_DEVICES, NON_NUMERIC
+from underlay.data.rules import CONFLICTS, NON_NUMERIC
 from underlay.data.tables.checking.file_devices import about_file_devices
 from underlay.data.tables.checking.series_rules import AS_EVENTS, as_device, device_option, names_nothing
 from underlay.data.tables.columns.devices import may_name_devices
@@ -42,8 +41,6 @@ from underlay.diagnostics import Diagnostic
 from underlay.wording import abridged_list, counted
 
 _ROW_CHARACTERS_MAX = 200
-_DATE = re.compile(r"(?<!\d)(19|20)\d\d[-_./]?(0[1-9]|1[0-2])([-_./]?[0-3]\d)?(?!\d)")
-_DATED_FILES_MIN = 3
 _CHOICES_MAX = 4
 _INSTANTS_MIN = 3
 
@@ -96,16 +93,7 @@ def _file_devices(source: JobSource, findings: Findings) -> Iterator[Diagnostic]
     if "device" not in wanted_of(source, job).attributes:
         return
     layouts = {file.file: file.layout for file in findings.files if file.layout}
-    names = sorted({layout.device_name for layout in layouts.values()})
-    undated = {_DATE.sub("", name) for name in names}
-    differ_only_in_dates = len(names) >= _DATED_FILES_MIN and len(undated) == 1
-    hints = list(about_file_devices(layouts, job.table, {} if differ_only_in_dates else findings.file_spans))
-    yield from hints
-    if differ_only_in_dates and not hints:
-        yield DATED_DEVICES(
-            f"{len(names)} files became devices named after dates, such as {names[0]!r}",
-            "If they come from one device, use --device NAME.",
-        )
+    yield from about_file_devices(layouts, job.table, findings.file_spans)
 
 
 def _about_conflicts(source: JobSource, findings: Findings, keep_flag: str) -> Diagnostic:

@@ -15,6 +15,7 @@ Other questions:
 
 - What can the user state? `options` (`option_checks`), or a `schema` (`schema_saving`).
 - How is the user asked to choose? `ambiguity`. What describes a whole table? `survey`.
+- Which sheets of a workbook are read? `sheet_selection`.
 - Which open questions stop a job? `selection`. Which names does it get? `job_names`.
 - Under which names did an import by 0.3.0 store a table? `uncatalogued_names`.
 - How does a sensor read states, or a file without times? `replaying`.

@@ -24,6 +24,10 @@ MissedKeys = Literal["stop", "add-or-stop", "add", "leave", "keep"]
 `keep`: do nothing, because the user wants all values to count.
 """
 
+ALL_SHEETS = "*"
+SHEET_SEPARATOR = "/"
+"""Neither sign can be part of a sheet's name."""
+
 
 class TableOptions(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, omit_defaults=True):
     """How to read a table. Whatever is not given is detected."""
@@ -49,7 +53,7 @@ class TableOptions(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
     encoding: str = ""
     """The text encoding, such as `cp1252`."""
     sheet: str = ""
-    """The name of a workbook's sheet."""
+    """A workbook's sheet. Jobs and imports also take several, as in `May/June`, or `*` for all."""
     header_line: int | None = None
     """The line with the column names, counted from 1. It is 0 if there is none."""
     shape: Literal["", "readings", "events"] = ""

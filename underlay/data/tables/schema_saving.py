@@ -6,8 +6,10 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from underlay.data.tables.checking.dated_files import with_dated_devices
 from underlay.data.tables.checking.units import units_in
 from underlay.data.tables.columns.event_logs import EVENT_KIND
+from underlay.data.tables.copies import EACH_FILE
 from underlay.data.tables.detecting.known_formats import known_formats
 from underlay.data.tables.detecting.partial_schemas import fits, matched
 from underlay.data.tables.detecting.schema_layouts import schema_of
@@ -52,8 +54,13 @@ def common_schema(files: dict[Path, Layout], options: TableOptions) -> Schema:
     problems = []
     for schema, (source, *_) in schemas_of(files, options):
         try:
-            schema_layouts = layouts_of(list(files), TableOptions(schema=schema.toml()))
-            for (path, layout), other in zip(files.items(), schema_layouts, strict=True):
+            with_schema = TableOptions(schema=schema.toml())
+            apart = dict(zip(files, layouts_of(list(files), with_schema), strict=True))
+            schema_layouts = with_dated_devices(apart, with_schema)
+            if options.device == EACH_FILE and schema_layouts != apart:
+                schema = replace(schema, device=EACH_FILE)
+                schema_layouts = apart
+            for (path, layout), other in zip(files.items(), schema_layouts.values(), strict=True):
                 if _meaning(layout, len(layout.names)) != _meaning(other, len(layout.names)):
                     raise InputError("it would get other devices, kinds, times or fields", file=path)
         except InputError as error:

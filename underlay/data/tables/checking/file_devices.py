@@ -14,7 +14,8 @@ from pathlib import Path
 
 from underlay.data import rules
 from underlay.data.tables.checking.series_rules import device_option, names_nothing
-from underlay.data.tables.checking.successive_files import Span, about_successive_files
+from underlay.data.tables.checking.successive_files import about_successive_files
+from underlay.data.tables.checking.time_spans import Span
 from underlay.data.tables.columns.devices import may_name_devices
 from underlay.data.tables.detecting.headers import first_rows, has_data
 from underlay.data.tables.layout import Layout

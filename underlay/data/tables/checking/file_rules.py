@@ -24,12 +24,14 @@ from msgspec.structs import replace
 from underlay.data import rules
 from underlay.data.tables.checking.profile import Coded, Profile
 from underlay.data.tables.checking.series_tags import check_tags
+from underlay.data.tables.checking.sheet_devices import with_sheet_devices
 from underlay.data.tables.columns.devices import may_be_shared
 from underlay.data.tables.detecting.headers import SAMPLE_ROWS
 from underlay.data.tables.device_patterns import SUFFIXES
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.blocks import Block, blocks, count_lines
 from underlay.data.tables.opening.per_file import each_file
+from underlay.data.tables.opening.sheet_paths import sheet_of, with_sheet_name
 from underlay.data.tables.options import MissedKeys, TableOptions
 from underlay.data.tables.parsing.rows import Reading, readings
 from underlay.data.tables.schema import stated
@@ -51,6 +53,7 @@ def apart(
     _, options = stated(options)
     if not options.device:
         _add_folders(paths, layouts)
+        layouts = with_sheet_devices(paths, layouts)
     if missed == "keep" or options.schema:
         return layouts
     if missed == "leave" and options.device:
@@ -80,7 +83,13 @@ def _add_folders(paths: Sequence[Path], layouts: list[Layout]) -> None:
 def _apart_by_readings(paths: Sequence[Path], layouts: list[Layout], options: TableOptions) -> list[Layout]:
     """Give files separate devices if their readings show different loggers (rules 2 and 3)."""
     absolute_paths = [Path(os.path.abspath(path)) for path in paths]
-    pairs, interleaved = _compared(absolute_paths, _first_readings(paths, layouts))
+    samples = _first_readings(paths, layouts)
+    if options.device:  # otherwise `sheet_devices` has compared the sheets of a workbook
+        sheets = [path / sheet_of(own) for path, own in zip(absolute_paths, paths, strict=True)]
+        pairs, interleaved = _compared(sheets, samples)
+    else:
+        pairs, interleaved = _compared(absolute_paths, samples)
+        interleaved = [pair for pair in interleaved if absolute_paths[pair[0]] != absolute_paths[pair[1]]]
     pairs += [(earlier, n) for earlier, n, _ in interleaved if may_be_shared(layouts[n])]
     if not pairs:
         if interleaved:
@@ -92,9 +101,8 @@ def _apart_by_readings(paths: Sequence[Path], layouts: list[Layout], options: Ta
     if options.device:
         one, other = (paths[n] for n in pairs[0])
         hint = "leave out --device, so that each file is a device"
-        raise InputError(
-            f"has values that differ from those of {one} at the same times", file=other, hint=hint
-        )
+        problem = f"has values that differ from those of {with_sheet_name(str(one), one)} at the same times"
+        raise InputError(problem, file=with_sheet_name(str(other), other), hint=hint)
     labels = _shortest_labels(absolute_paths, pairs)
     return [_set_apart(layout, label) for layout, label in zip(layouts, labels, strict=True)]
 

@@ -15,13 +15,11 @@ from pathlib import Path
 from typing import NamedTuple
 
 from underlay.data import rules
+from underlay.data.tables.checking.time_spans import Span, follows
 from underlay.data.tables.device_patterns import matched_device
 from underlay.data.tables.layout import Layout
 from underlay.diagnostics import Diagnostic
 from underlay.wording import abridged_list
-
-Span = tuple[float, float]
-"""The first and the last time of a device."""
 
 _ONE_DEVICE = "NAME"
 _PARTS_OF_NAMES = ("{file}_*", "{file}_20*", "*_{file}", "*_{file}_*")
@@ -83,16 +81,10 @@ def _grouping(option: str, by_start: list[tuple[Span, Path]]) -> _Grouping | Non
             return None
         groups.setdefault(device, []).append(span)
     pairs = [pair for spans in groups.values() for pair in pairwise(spans)]
-    overlaps = sum(not _follows(earlier, later) for earlier, later in pairs)
+    overlaps = sum(not follows(earlier, later) for earlier, later in pairs)
     if not pairs or overlaps * _PAIRS_PER_OVERLAP > len(pairs):
         return None
     return _Grouping(overlaps, sorted(groups), option)
-
-
-def _follows(earlier: Span, later: Span) -> bool:
-    """Whether a file begins when another has ended. Both may have the reading at midnight."""
-    (earlier_start_s, earlier_end_s), (later_start_s, _) = earlier, later
-    return earlier_start_s < later_start_s and earlier_end_s <= later_start_s
 
 
 def _is_part_of_date(part: str, name: str) -> bool:

@@ -26,6 +26,7 @@ from underlay.data.tables.detecting.sniffing import blaming, device_of_file, par
 from underlay.data.tables.device_patterns import SUFFIXES
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.opening.per_file import reads_file
+from underlay.data.tables.opening.sheet_paths import sheet_of
 from underlay.data.tables.options import TableOptions, mismatch
 from underlay.data.tables.parsing import times
 from underlay.data.tables.parsing.cells import QUANTITY, name_of, value_parser
@@ -86,7 +87,7 @@ def schema_of(path: Path, layout: Layout, options: TableOptions) -> Schema:
         gateway_export=layout.native,
         encoding=encoding,
         separator=separator,
-        sheet=layout.sheet,
+        sheet=options.sheet if sheet_of(path) else layout.sheet,
         header_line=header_line,
         header_rows=layout.header_rows,
         skip_short_rows=layout.strict_width,

@@ -24,25 +24,23 @@ from msgspec.structs import replace
 from underlay.data import rules
 from underlay.data.tables.ambiguity import Ambiguous
 from underlay.data.tables.columns import roles
-from underlay.data.tables.columns.event_logs import EVENT_KIND
 from underlay.data.tables.copies import EACH_FILE
 from underlay.data.tables.detecting.distinct import later_values
 from underlay.data.tables.detecting.header_search import (
     detect_header,
     no_header_error,
 )
-from underlay.data.tables.detecting.headers import SAMPLE_ROWS, first_rows, header_line_of
-from underlay.data.tables.detecting.notations import evidence_in
+from underlay.data.tables.detecting.headers import SAMPLE_ROWS, header_line_of
 from underlay.data.tables.device_patterns import device_from, is_pattern, stem_of
 from underlay.data.tables.layout import Container, Layout
 from underlay.data.tables.opening import containers
 from underlay.data.tables.opening.blocks import BLOCK_BYTES, json_objects, text_blocks
 from underlay.data.tables.opening.encodings import warn_about_guess
 from underlay.data.tables.opening.json_lines import BrokenJson, objects_in, objects_with_new_keys
+from underlay.data.tables.opening.sheet_paths import sheet_of
 from underlay.data.tables.option_checks import checked
 from underlay.data.tables.options import TableOptions, mismatch
 from underlay.data.tables.parsing.cells import name_of
-from underlay.data.tables.parsing.recording_times import lacks_date
 from underlay.data.tables.schema import Column
 from underlay.errors import InputError
 from underlay.support.text import encoding_of, is_guess, is_wide
@@ -72,7 +70,10 @@ def blaming(path: Path) -> Iterator[None]:
     except Ambiguous as error:
         raise type(error)(error.problem, error.choices, file=error.file or path) from error
     except InputError as error:
-        raise type(error)(error.problem, file=error.file or path, key=error.key, hint=error.hint) from error
+        key = error.key
+        if not key and not error.file and sheet_of(path):
+            key = f"sheet {sheet_of(path)!r}"
+        raise type(error)(error.problem, file=error.file or path, key=key, hint=error.hint) from error
     except UnicodeError as error:
         raise InputError(f"cannot be decoded: {error}", file=path, key="--encoding") from error
 
@@ -144,7 +145,7 @@ def container_of(path: Path, packing: str, head: bytes, options: TableOptions) -
     if head.startswith(containers.PARQUET_START):
         return replace(layout, container="parquet")
     if head.startswith(containers.WORKBOOK_STARTS):
-        return replace(layout, container="workbook", sheet=options.sheet)
+        return replace(layout, container="workbook", sheet=sheet_of(path) or options.sheet)
     layout = _with_encoding(layout, head, options)
     text = head.decode(layout.encoding, "replace").lstrip("\ufeff \t\r\n")
     is_binary = re.search("[\x01-\x08]|^\0|\x1a\n\0", text[:200])
@@ -190,39 +191,6 @@ def _text_container(path: Path, text: str, line_end: str) -> Container:
     if first_line.rstrip().endswith("}") and rest.lstrip().startswith("{"):
         return "jsonl"
     return "json"
-
-
-def with_sheet(path: Path, layout: Layout, options: TableOptions) -> Layout:
-    """Choose a workbook's first sheet with times and numbers, or else with times. Raises InputError."""
-    if layout.container != "workbook" or layout.sheet:
-        return layout
-    sheets = containers.sheet_names(path, layout.packing)
-    if len(sheets) == 1:
-        return replace(layout, sheet=sheets[0])
-    problems = []
-    chosen = ""
-    undated = ""
-    for sheet in sheets:
-        try:
-            named = with_names(path, replace(layout, sheet=sheet), options)
-            rows = first_rows(path, named)
-            table = with_roles(path, named, rows, options, [(path, named)])
-            evidence = evidence_in(path, table, rows, options)
-        except InputError as error:
-            problems.append(InputError(error.problem, key=f"sheet {sheet!r}", hint=error.hint))
-            continue
-        if lacks_date(evidence.time_format) and not options.time_format:
-            undated = undated or sheet
-            continue
-        if table.kind_name != EVENT_KIND:
-            chosen = sheet
-            break
-        chosen = chosen or sheet
-    chosen = chosen or undated
-    if not chosen:
-        raise InputError("; ".join(map(str, problems)) or "has no visible sheet")
-    problem = f"only the sheet {chosen!r} of {', '.join(map(repr, sheets))} is read"
-    return replace(layout, sheet=chosen).noting(rules.DATA_SKIPPED(problem, "Choose one with --sheet."))
 
 
 # -- the columns

@@ -16,12 +16,12 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from underlay.data.tables.detecting.headers import UNIT_LINES_MAX, has_data, header_line_of
+from underlay.data.tables.detecting.sheets import with_sheet
 from underlay.data.tables.detecting.sniffing import (
     blaming,
     container_of,
     head_of,
     with_names,
-    with_sheet,
 )
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.blocks import BLOCK_BYTES

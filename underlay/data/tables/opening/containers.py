@@ -176,15 +176,16 @@ class ParquetRows(NamedTuple):
     database: Any
     """The connection to DuckDB."""
     whole: Any
-    """All rows, with `file_row_number` as the last column."""
+    """All rows, with their numbers from 0 as the last column."""
     span: range
     folder: Path
     """For temporary files."""
 
     def table(self) -> Any:
         """The rows as a relation of DuckDB."""
-        rows = f"file_row_number >= {self.span.start} and file_row_number < {self.span.stop}"
-        return self.whole.filter(rows).project("* exclude (file_row_number)")
+        number = self.whole.columns[-1]
+        rows = f"{number} >= {self.span.start} and {number} < {self.span.stop}"
+        return self.whole.filter(rows).project(f"* exclude ({number})")
 
 
 def partitions_of(path: Path) -> dict[str, str]:
@@ -371,11 +372,24 @@ def _parquet(path: Path, packing: str, connection: Any) -> Iterator[tuple[Any, A
             nullcontext(connection) if connection else _database().cursor() as database,
         ):
             pattern = duckdb_name(database, plain)
-            table = database.read_parquet(pattern, file_row_number=True, hive_partitioning=False)
+            table = _numbered_rows(database, pattern)
+            number = table.columns[-1]
             added = _partition_columns(path, table.columns)
             if added:  # as SQL, because DuckDB imports pandas to convert a Python value
-                table = table.project(f"* exclude (file_row_number), {', '.join(added)}, file_row_number")
+                table = table.project(f"* exclude ({number}), {', '.join(added)}, {number}")
             yield database, table, Path(folder)
+
+
+def _numbered_rows(database: Any, name: str) -> Any:
+    """The rows of a Parquet file, with their numbers from 0 as a further column."""
+    import duckdb
+
+    # DuckDB's own numbers let it skip row groups, but it refuses a file that has a column of their name.
+    with suppress(duckdb.BinderException):
+        return database.read_parquet(name, file_row_number=True, hive_partitioning=False)
+    table = database.read_parquet(name, hive_partitioning=False)
+    longest = max(map(len, table.columns))
+    return table.project(f"*, row_number() over () - 1 as {'file_row_number'.ljust(longest + 1, '_')}")
 
 
 def _partition_columns(path: Path, columns: list[str]) -> list[str]:

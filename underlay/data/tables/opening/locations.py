@@ -10,12 +10,14 @@ from pathlib import Path
 
 from underlay.data import rules
 from underlay.data.tables.opening.s3 import S3Path
+from underlay.data.tables.opening.sheet_paths import sheet_of, sheet_path, workbook_of
 from underlay.diagnostics import report
 from underlay.errors import InputError
 from underlay.wording import abridged_list
 
 InputName = str | os.PathLike[str]
 
+_SHEET_MARK = "#sheet:"
 _WILDCARD = re.compile(r"[*?[]")
 _BOOKKEEPING = re.compile(
     r"(read_?me|licen[cs]e|copying|citation|changelog|(md5|sha\d+)sums)(\.(md|txt|rst|cff|html|pdf))?"
@@ -40,14 +42,19 @@ def input_path(name: InputName) -> Path:
     >>> print(input_path(Path("s3://birds/2024.csv")))
     s3://birds/2024.csv
     """
-    if isinstance(name, S3Path):
+    if isinstance(name, S3Path) or (isinstance(name, Path) and sheet_of(name)):
         return name
+    workbook, _, sheet = os.fspath(name).partition(_SHEET_MARK)
+    if sheet:
+        return sheet_path(input_path(workbook), sheet)
     url, is_url = re.subn(r"^s3a?://?", "s3://", os.fspath(name))
     return S3Path.of(url) if is_url else Path(name)
 
 
 def pinned_name(path: Path) -> str:
     """The name from which `input_path` finds this file in any process. In S3, it includes the version."""
+    if sheet_of(path):
+        return f"{pinned_name(workbook_of(path))}{_SHEET_MARK}{sheet_of(path)}"
     if isinstance(path, S3Path):
         return path.pinned_url
     return str(path.absolute())
@@ -88,6 +95,8 @@ def input_files(names: Iterable[InputName], *, text: bool = False) -> list[Path]
 
 
 def _identity(file: Path) -> str:
+    if sheet_of(file):
+        return pinned_name(file)
     return str(file) if isinstance(file, S3Path) else os.path.realpath(file)
 
 
