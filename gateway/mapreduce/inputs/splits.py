@@ -378,7 +378,7 @@ def plan_inputs(inputs: Inputs, expected: ExpectedInput | None = None) -> InputP
     with as_bad_file():
         paths = input_files(inputs, text=not expected.records)
         paths_to_read = expected.with_sheets(without_empty(paths, expected.is_table))
-        layouts = _as_one_input(paths_to_read, expected.layouts_of(paths_to_read), given)
+        layouts = _as_one_input(paths_to_read, expected.layouts_of(paths_to_read), given, expected.wanted)
         views = [layout and view(layout, expected.wanted) for layout in layouts]
         files = (
             FileSplit(
@@ -392,7 +392,7 @@ def plan_inputs(inputs: Inputs, expected: ExpectedInput | None = None) -> InputP
 
 
 def _as_one_input(
-    paths: list[Path], layouts: list[Layout | None], options: TableOptions
+    paths: list[Path], layouts: list[Layout | None], options: TableOptions, wanted: Wanted
 ) -> list[Layout | None]:
     """Join the devices of dated files, and note which sheets are read together."""
     tables = {path: layout for path, layout in zip(paths, layouts, strict=True) if layout}
@@ -401,8 +401,8 @@ def _as_one_input(
     from underlay.data.tables.checking.dated_files import with_dated_devices  # noqa: PLC0415 (imports numpy)
     from underlay.data.tables.sheet_selection import with_sheet_notes  # noqa: PLC0415
 
-    tables = with_sheet_notes(with_dated_devices(tables, options), options)
-    return list(map(tables.get, paths))
+    tables = with_dated_devices(tables, options, is_noted="device" in wanted.attributes)
+    return list(map(with_sheet_notes(tables, options).get, paths))
 
 
 def split_files(

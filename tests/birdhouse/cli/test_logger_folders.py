@@ -24,10 +24,10 @@ READERS = {
 }
 START_S = 1_746_057_600
 LAYOUTS = {
-    "{folder}": "{device}/2025-05-{day:02}.csv",
+    "{folder}": "{device}/day{day}.csv",
     "{folder}/*/*": "{device}/{day:02}/data.csv",
     "{file}_*": "{device}_download{day}.csv",
-    "*_{file}": "2025-05-{day:02}_sensor_{device}.csv",
+    "*_{file}": "day{day}_sensor_{device}.csv",
     "{file}-*": "{device}-{day}.csv",
 }
 """For each pattern, the names of files that it suits."""

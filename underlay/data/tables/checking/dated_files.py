@@ -30,6 +30,7 @@ from underlay.data.tables.opening.per_file import each_file
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.parsing.cells import name_of
 from underlay.data.tables.schema import stated
+from underlay.wording import abridged_list
 
 _YEAR = r"(?:19|20)\d\d"
 _MONTH = r"(?:0[1-9]|1[0-2])"
@@ -85,8 +86,13 @@ def is_named_after_file(path: Path, layout: Layout) -> bool:
     return layout.device_name.rpartition("/")[2] == name_of(stem_of(path.name))
 
 
-def with_dated_devices(files: dict[Path, Layout], options: TableOptions) -> dict[Path, Layout]:
-    """Give the dated files of each logger one device, unless `options` name devices. Raises InputError."""
+def with_dated_devices(
+    files: dict[Path, Layout], options: TableOptions, *, is_noted: bool = False
+) -> dict[Path, Layout]:
+    """Give the dated files of each logger one device, unless `options` name devices. Raises InputError.
+
+    With `is_noted`, the first such file gets a diagnostic that says so.
+    """
     if len(files) < 2 or stated(options)[1].device:
         return files
     by_logger: dict[str, dict[Path, Layout]] = {}
@@ -96,14 +102,17 @@ def with_dated_devices(files: dict[Path, Layout], options: TableOptions) -> dict
     loggers = {logger: own for logger, own in by_logger.items() if _are_successive(own)}
     joined_paths = {path for own in loggers.values() for path in own}
     taken = [layout.device_name for path, layout in files.items() if path not in joined_paths]
+    names = _distinct_names(list(loggers), taken)
     renamed = dict(files)
-    for own, name in zip(loggers.values(), _distinct_names(list(loggers), taken), strict=True):
+    for own, name in zip(loggers.values(), names, strict=True):
         renamed |= {path: replace(layout, device_name=name) for path, layout in own.items()}
+    if names and is_noted:
+        listed = abridged_list(list(map(repr, names)), 3)
         note = rules.DATED_DEVICES(
-            f"files whose names differ only in a date are read as one device, {name!r}",
+            f"files whose names differ only in a date are read as one device: {listed}",
             "To keep them apart, use --device '{file}'.",
         )
-        first = next(iter(own))
+        first = next(path for path in files if path in joined_paths)
         renamed[first] = renamed[first].noting(note)
     return renamed
 

@@ -1,0 +1,106 @@
+"""Files whose names differ only in a date, and whose times do not overlap, are one device."""
+
+import gzip
+from pathlib import Path
+
+import pytest
+
+from birdhouse import TableOptions
+from gateway.mapreduce.api.job_runs import run, source_of
+from gateway.mapreduce.api.job_sql import run_sql
+from tests.launcher import invoke
+from tests.underlay.data.workbooks import csv_file, day_file, table
+from underlay.data.tables.checking.time_spans import span_of
+from underlay.data.tables.series import layout_of
+
+pytestmark = pytest.mark.smoke
+
+
+@pytest.fixture(autouse=True)
+def _in_empty_folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+def counts(**options):
+    outcome = run_sql("select device, count(*) from readings group by 1", ["."], TableOptions(**options))
+    return dict(map(tuple, outcome.result.table().rows))
+
+
+def test_a_counter_increases_across_midnight():
+    files = [day_file(day) for day in (1, 2, 3)]
+    outcome = run(source_of("resample", {"how": "increase", "window": "1d"}), "local", files)
+    assert [(row[0], row[4]) for row in outcome.result.table().rows] == [
+        ("meter", 18),
+        ("meter", 24),
+        ("meter", 24),
+    ]
+
+
+@pytest.mark.parametrize(
+    ("names", "device"),
+    [
+        ("pond_2025-03-01.csv pond_2025-03-02.csv", "pond"),
+        ("pond_2025-03-01.csv pond.csv", "pond"),
+        ("20250301T0000_pond.csv 20250302T0015_pond.csv", "pond"),
+        ("pond-01.03.2025-air.csv pond-02.03.2025-air.csv", "pond-air"),
+        ("pond_Feb2025.csv pond_March2025.csv", "pond"),
+        ("LOG250301.CSV LOG250302.CSV", "LOG"),
+        ("box_2001_2025-03-01.csv box_2001_2025-03-02.csv", "box_2001"),
+        ("pond/2025/03/01.csv pond/2025/03/02.csv", "pond"),
+        ("pond/2025-03-01/air.csv pond/2025-03-02/air.csv", "air"),
+    ],
+)
+def test_the_device_has_the_name_without_the_date(names, device):
+    for day, name in enumerate(names.split(), 1):
+        day_file(day, name)
+    assert counts() == {device: 8}
+
+
+@pytest.mark.parametrize(
+    ("names", "days"),
+    [
+        (["logger_20240101", "logger_20240102"], [1, 1]),
+        (["box_2001", "box_2002"], [1, 2]),
+        (["north_2025-03-01", "south_2025-03-02"], [1, 2]),
+        (["pond_2025-03-01"], [1]),
+    ],
+    ids=["serial numbers overlap", "numbers that are not the year", "other names", "one file"],
+)
+def test_other_files_keep_their_names(names, days):
+    for number, (name, day) in enumerate(zip(names, days, strict=True)):
+        day_file(day, f"{name}.csv", offset=100 * number)
+    assert counts() == dict.fromkeys(names, 4)
+
+
+@pytest.mark.parametrize(("name", "suffix"), [("2025-03-{day:02}", ""), ("log_2025-03-{day:02}", "/log")])
+def test_each_folder_is_a_logger(name, suffix):
+    for offset, folder in enumerate(("north", "south")):
+        for day in (1, 2):
+            day_file(day, f"{folder}/{name}.csv", offset)
+    assert counts() == {f"north{suffix}": 8, f"south{suffix}": 8}
+
+
+def test_the_reading_at_midnight_counts_once_whatever_the_order_and_packing():
+    csv_file("pond_2025-03-01.csv", table([24, 12, 0]))
+    second = Path(csv_file("second", table([24, 36, 48])))
+    Path("pond_2025-03-02.csv.gz").write_bytes(gzip.compress(second.read_bytes()))
+    second.unlink()
+    csv_file("pond_2025-03-03.csv", table([]))
+    assert counts() == {"pond": 5}
+
+
+@pytest.mark.parametrize(
+    ("options", "devices"), [([], {"meter": 8}), (["--device", "{file}"], {"2025-03-01": 4, "2025-03-02": 4})]
+)
+def test_a_saved_schema_gives_the_same_devices(options, devices):
+    day_file(1)
+    day_file(2)
+    assert invoke(["data", "look", "meter", *options, "--save-schema", ".meter.toml"]).exit_code == 0
+    assert counts(schema=".meter.toml") == devices
+
+
+@pytest.mark.parametrize("hours", [1, 5, 40_000])
+def test_the_span_of_a_file_reaches_its_last_whole_row(hours):
+    path = Path(csv_file("log.csv", [*table(range(hours)), ["2031-0"]]))
+    first_s, last_s = span_of(path, layout_of(path, TableOptions()))
+    assert last_s - first_s == 3600 * (hours - 1)
