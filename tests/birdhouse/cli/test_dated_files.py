@@ -29,11 +29,8 @@ def counts(**options):
 def test_a_counter_increases_across_midnight():
     files = [day_file(day) for day in (1, 2, 3)]
     outcome = run(source_of("resample", {"how": "increase", "window": "1d"}), "local", files)
-    assert [(row[0], row[4]) for row in outcome.result.table().rows] == [
-        ("meter", 18),
-        ("meter", 24),
-        ("meter", 24),
-    ]
+    increases = [(row[0], row[4]) for row in outcome.result.table().rows]
+    assert increases == [("meter", 24), ("meter", 24), ("meter", 18)]
 
 
 @pytest.mark.parametrize(

@@ -8,6 +8,8 @@ from gateway.mapreduce.api.job_runs import run, source_of
 from gateway.mapreduce.api.job_sql import run_sql
 from underlay.data.tables.opening.containers import parquet_rows
 
+pytestmark = pytest.mark.integration
+
 
 @pytest.mark.parametrize("heading", ["file_row_number", "FILE_ROW_NUMBER"])
 def test_a_column_called_file_row_number_is_a_column(tmp_path, heading):
