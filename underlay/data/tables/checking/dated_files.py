@@ -170,7 +170,7 @@ def _has_year(number: str, years: list[str]) -> bool:
 def _distinct_names(loggers: list[str], taken: Iterable[str]) -> list[str]:
     """The last part of each logger's undated path, with as many folders as make it unique."""
     taken = set(taken)
-    names = {}
+    names: dict[str, str] = {}
     depth = 0
     while len(names) < len(loggers):
         depth += 1

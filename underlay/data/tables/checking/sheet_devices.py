@@ -35,7 +35,7 @@ def with_sheet_devices(paths: Sequence[Path], layouts: Sequence[Layout]) -> list
         is_named = layout.has_payloads or (layout.shape == "events" and layout.device >= 0)
         if sheet_of(path) and layout.time and not is_named:
             by_workbook.setdefault(workbook_of(path), {})[path] = layout
-    renamed = {}
+    renamed: dict[Path, Layout] = {}
     for workbook, sheets in by_workbook.items():
         if len(sheets) > 1 and _has_several_loggers(workbook, _overlapping(sheets)):
             renamed |= {path: _named_after_sheet(layout) for path, layout in sheets.items()}
@@ -46,7 +46,7 @@ def _overlapping(sheets: dict[Path, Layout]) -> list[Layout]:
     """The sheets that overlap another one in time."""
     spans = zip(each_file(span_of, sheets, sheets.values()), sheets.values(), strict=True)
     timed: list[tuple[Span, Layout]] = [(span, layout) for span, layout in spans if span]
-    overlapping = {}
+    overlapping: dict[str, Layout] = {}
     for (one_span, one), (other_span, other) in combinations(timed, 2):
         if not follows(*sorted([one_span, other_span])):
             overlapping |= {one.sheet: one, other.sheet: other}
