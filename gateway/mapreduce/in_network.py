@@ -42,7 +42,7 @@ from gateway.mapreduce.events import CombinedRows, NotCombined
 from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.model.job import JobSource
 from gateway.mapreduce.model.operators import VALUE_BYTES_MAX, BadValue, Grouping
-from gateway.mapreduce.model.query import ATTRIBUTES, ONE, TIMED, VALUE, reading
+from gateway.mapreduce.model.query import ATTRIBUTES, ONE, TIMED, VALUE, event, reading
 from underlay.messages import Message, Protocol
 from underlay.node import Address, Context, Node, Timer, address
 from underlay.retry import RetryPolicy, RetryTimer
@@ -151,7 +151,7 @@ def combinable(source: JobSource) -> Grouping:
     if not isinstance(operator, Grouping):
         raise JobFailed(f"job {source.name}: in-network aggregation needs aggregate(), not a custom mapper")
     plain_key = all(part in ATTRIBUTES.values() for part in operator.key_parts)
-    plain_values = all(column.value in (VALUE, ONE, TIMED, reading) for column in operator.columns)
+    plain_values = all(column.value in (VALUE, ONE, TIMED, reading, event) for column in operator.columns)
     if not plain_key or not plain_values or operator.where is not None:
         raise JobFailed(
             f"job {source.name}: in-network aggregation supports only attributes (device, kind, ...) and the "

@@ -36,12 +36,14 @@ _RETIRED = (
     "default-board",
     "default-buffer-overflow",
     "file-islands",
+    "interval-ends",
     "nat-bypassed",
     "lora-always-listening",
     "old-link-model",
     "shortened-defaults",
     "single-device",
     "text-as-boolean",
+    "zero-as-event",
 )
 """Codes that only earlier releases report. A spec may still ignore them."""
 

@@ -16,7 +16,7 @@ FILES_AS_DEVICES = Rule(
 DATE_FROM_NAME = Rule("date-from-name", "assumption", "The times have no date, so the file's name gives it.")
 REPEATED_HOUR = Rule("repeated-hour", "assumption", "A local time occurs twice when the clocks go back.")
 
-AMBIGUOUS_ZONE = Rule("ambiguous-timezone", "warning", "The table names a zone, but times are read as UTC.")
+AMBIGUOUS_ZONE = Rule("ambiguous-timezone", "warning", "Some times lack the zone that others have.")
 YEAR_GUESSED = Rule(
     "year-guessed", "warning", "The dates have no year, or two digits at either end may be it."
 )

@@ -22,11 +22,12 @@ from gateway.mapreduce.aggregates.aggregate import Aggregate, Unsuitable
 from gateway.mapreduce.aggregates.direction import MeanDirection
 from gateway.mapreduce.aggregates.distinct import Distinct
 from gateway.mapreduce.aggregates.extremes import First, Last, Max, Min, MinMax
-from gateway.mapreduce.aggregates.gaps import Gaps, SharedGaps
+from gateway.mapreduce.aggregates.gaps import Gaps
 from gateway.mapreduce.aggregates.histogram import Histogram
 from gateway.mapreduce.aggregates.increase import Increase
 from gateway.mapreduce.aggregates.moments import Count, Mean, Sum, Variance
 from gateway.mapreduce.aggregates.quantile import Quantile
+from gateway.mapreduce.aggregates.shared_gaps import SharedGaps
 from gateway.mapreduce.aggregates.time_weighted import Coverage, Integral, TimeOn, TimeWeightedMean
 from gateway.mapreduce.aggregates.topk import TopK
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from typing import Any
 
 from gateway.mapreduce.aggregates.aggregate import Aggregate, Unsuitable, add_counts, decode, encode
@@ -15,6 +14,7 @@ _RUN_SPAN_MAX = 1 << 24
 class Gaps(Aggregate["dict[int, int]", int, "dict[str, int]"]):
     """The first and last sequence number, and the counts of seen, missing and repeated numbers.
 
+    A job that applies it to `"sequence"` counts separately before and after a restart of the numbers.
     The state holds a count per number. It is packed with run-length encoding, three integers per run.
 
     Args:
@@ -31,10 +31,7 @@ class Gaps(Aggregate["dict[int, int]", int, "dict[str, int]"]):
         return {}
 
     def add(self, state: dict[int, int], value: int) -> dict[int, int]:
-        if type(value) is not int or not -(1 << 63) <= value < 1 << 63:
-            raise Unsuitable(f"{value!r} is not a sequence number (a 64-bit integer)")
-        is_gateway_mark = self.ignore == UNNUMBERED and UNNUMBERED_MIN <= value < UNNUMBERED
-        if value != self.ignore and not is_gateway_mark:
+        if not is_ignored(sequence_number(value), self.ignore):
             state[value] = state.get(value, 0) + 1
         return state
 
@@ -77,40 +74,15 @@ class Gaps(Aggregate["dict[int, int]", int, "dict[str, int]"]):
         return state
 
 
-_ByKind = dict[str, dict[int, int]]
+def sequence_number(value: object) -> int:
+    """Return the value, or raise Unsuitable."""
+    if type(value) is not int or not -(1 << 63) <= value < 1 << 63:
+        raise Unsuitable(f"{value!r} is not a sequence number (a 64-bit integer)")
+    return value
 
 
-class SharedGaps(Aggregate[_ByKind, "tuple[str, int]", "dict[str, int]"]):
-    """`Gaps` of (kind, number) pairs. Different kinds with the same number do not count as repeats."""
-
-    def __init__(self, gaps: Gaps) -> None:
-        self._gaps = gaps
-
-    def zero(self) -> _ByKind:
-        return {}
-
-    def add(self, state: _ByKind, value: tuple[str, int]) -> _ByKind:
-        kind, number = value
-        state[kind] = self._gaps.add(state.get(kind, {}), number)
-        return state
-
-    def merge(self, a: _ByKind, b: _ByKind) -> _ByKind:
-        for kind, counts in b.items():
-            a[kind] = self._gaps.merge(a.get(kind, {}), counts)
-        return a
-
-    def finish(self, state: _ByKind) -> Any:
-        # `|` keeps each number's highest count in any one kind.
-        highest = Counter[int]()
-        for counts in state.values():
-            highest |= Counter(counts)
-        return self._gaps.finish(highest)
-
-    def pack(self, state: _ByKind) -> bytes:
-        return encode({kind: self._gaps.pack(state[kind]) for kind in sorted(state)})
-
-    def unpack(self, data: bytes) -> _ByKind:
-        return {kind: self._gaps.unpack(packed) for kind, packed in decode(data, dict[str, bytes]).items()}
-
-    def __repr__(self) -> str:
-        return repr(self._gaps)
+def is_ignored(number: Any, ignore: int | None) -> Any:
+    """Whether a number, or each one of an array, stands for "not numbered"."""
+    if ignore == UNNUMBERED:
+        return (number >= UNNUMBERED_MIN) & (number <= UNNUMBERED)
+    return number == ignore

@@ -13,6 +13,7 @@ from fractions import Fraction
 from itertools import chain, groupby, islice, pairwise, takewhile
 from math import inf
 from operator import itemgetter
+from statistics import median
 from struct import iter_unpack
 from typing import Any, NamedTuple
 
@@ -41,6 +42,9 @@ _FIRST_RUNS = 12
 # Assumptions: a step spans an outage if it is over this many times each of so many earlier changes.
 _OUTAGE_STEPS = 10
 _RECENT_STEPS = 10
+# Or it is larger and slower than the usual change by this factor, at this share of the usual pace or more.
+_MISSED_READING = 1.5
+_PACE_MIN = 0.25
 _EXACT = Context(prec=MAX_PREC)
 
 
@@ -86,6 +90,7 @@ class _HeldCounter(HeldValue):
         self._next: _Step | None = None
         self._read_s = inf
         self._recent_steps: deque[Decimal] = deque(maxlen=_RECENT_STEPS)
+        self._recent_durations_s: deque[float] = deque(maxlen=_RECENT_STEPS)
 
     def summarize(self, readings: SortedPoints) -> Any:
         changes = []
@@ -132,7 +137,13 @@ class _HeldCounter(HeldValue):
         starts_s = (first_s - period.window_s, first_s, first_s + period.window_s)
         if not any(self._read_s <= start_s < self._next.time_s - period.window_s for start_s in starts_s):
             return False
-        return (self._next.rise or 0) > _OUTAGE_STEPS * max(self._recent_steps)
+        rise = self._next.rise or Decimal(0)
+        if rise > _OUTAGE_STEPS * max(self._recent_steps):
+            return True
+        # A counter that reports only changes is silent too, but then continues with a step of its usual size.
+        size_ratio = float(rise / median(self._recent_steps))
+        duration_ratio = (self._next.time_s - self._read_s) / median(self._recent_durations_s)
+        return min(size_ratio, duration_ratio) > _MISSED_READING and size_ratio >= _PACE_MIN * duration_ratio
 
     def _read_until(self, end_s: float, period: Period) -> Decimal | None:
         """Take the readings up to and at a time. Return the sum of their steps, if there are any."""
@@ -141,13 +152,14 @@ class _HeldCounter(HeldValue):
             time_s, rise, incident = self._next
             if incident and time_s >= period.start_s:
                 self.incidents.append(incident)
+            if rise:
+                self._recent_steps.append(abs(rise))
+                self._recent_durations_s.append(time_s - self._read_s)
             is_leading_zero = rise is None and incident is not None
             if not is_leading_zero:
                 self._read_s = time_s
             if rise is not None:
                 total = _EXACT.add(total or 0, rise)
-            if rise:
-                self._recent_steps.append(abs(rise))
             self._next = next(self._steps, None)
         return total
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from math import floor, inf
 from re import fullmatch
+from typing import Literal
 
 import msgspec
 
@@ -50,6 +51,8 @@ class Windows(msgspec.Struct, frozen=True, repr_omit_defaults=True):
     """The length of the interval that each reading describes, or 0 if it holds until the next one."""
     lag_s: float = 0
     """How long after the start of that interval a reading is stamped."""
+    interval_source: Literal["", "job", "input"] = ""
+    """What has said that the readings describe intervals, if anything."""
 
     @classmethod
     def of(

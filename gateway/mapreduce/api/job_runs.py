@@ -21,6 +21,7 @@ from gateway.mapreduce.duplicates.planning import plan_job
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.inputs.splits import InputPlan, Inputs, plan_inputs
 from gateway.mapreduce.inputs.stored.long_kinds import about_unknown_names
+from gateway.mapreduce.loading.interval_files import with_file_intervals
 from gateway.mapreduce.loading.job_input import expected_input
 from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.loading.job_modules import file_source, fitted
@@ -188,14 +189,14 @@ def _run_on_dask(source: JobSource, inputs: Inputs, scheduler: str, workers: int
 
 
 def _detected(source: JobSource, inputs: Inputs) -> tuple[JobSource, InputPlan]:
-    """Detect the files' layouts. If they lack the job's default kind, the job may get another one."""
+    """Detect the files' layouts. The job may get another default kind, and the files' interval."""
     plan = plan_inputs(inputs, expected_input(source))
     layouts = [layout for layout in plan.layouts if layout]
     kind = kind_instead_of_default(layouts, expected_input(source).wanted)
-    if not kind:
-        return source, plan
-    source = msgspec.structs.replace(source, parameters={**source.parameters, "kind": kind})
-    return source, plan_inputs(plan.paths, expected_input(source))
+    if kind:
+        source = msgspec.structs.replace(source, parameters={**source.parameters, "kind": kind})
+        plan = plan_inputs(plan.paths, expected_input(source))
+    return with_file_intervals(source, plan), plan
 
 
 def _run_over_store(source: JobSource, at: str | ApiClient) -> Result:

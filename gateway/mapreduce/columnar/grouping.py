@@ -22,6 +22,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from gateway.mapreduce.aggregates import First, Gaps, Last, is_built_in, takes_numbers
+from gateway.mapreduce.aggregates.shared_gaps import SharedGaps
 from gateway.mapreduce.aggregates.time_weighted import TimeWeighted, add_points
 from gateway.mapreduce.columnar.batch import (
     NO_TEXT,
@@ -42,7 +43,7 @@ from gateway.mapreduce.data import keys
 from gateway.mapreduce.data.sorted_runs import Pair
 from gateway.mapreduce.inputs.splits import Selection
 from gateway.mapreduce.model.operators import Column, Field, Grouping, Operator
-from gateway.mapreduce.model.query import ONE, TIMED, VALUE, Getter, has_reading, reading
+from gateway.mapreduce.model.query import FILTERED, ONE, TIMED, VALUE, Getter, event, has_reading, reading
 
 _EXPONENT_MAX = 200
 """The limit on binary exponents in sums by column. Beyond it, digits and squares may not fit in doubles."""
@@ -52,7 +53,7 @@ _STATE_BYTES = 100
 
 def job_obstacle(grouping: Grouping) -> str:
     """Why the job must take its records one by one, or an empty string."""
-    if grouping.where not in (None, has_reading):
+    if grouping.where not in (None, *FILTERED):
         return "the job filters with a function"
     if not all(map(_is_column, grouping.key_parts)):
         return "the key is a function"
@@ -69,11 +70,13 @@ def is_vectorizable(operator: Operator) -> bool:
 
 def takes_summaries(grouping: Grouping) -> bool:
     """Whether the figures of a `Summary` give the job's states."""
+    if grouping.where not in (None, has_reading):
+        return False
     for column in grouping.stateful:
         measures = MEASURES.get(type(column.aggregate))
         if measures is None or "squares" in measures:
             return False
-        counts_records = column.value is ONE and not measures
+        counts_records = column.value in (ONE, event) and not measures
         takes_values = column.value in (VALUE, reading) or isinstance(column.value, Field)
         if not (counts_records or takes_values):
             return False
@@ -85,7 +88,7 @@ def wanted_by(grouping: Grouping, selection: Selection) -> Wanted:
     getters = [*grouping.key_parts, *(column.value for column in grouping.columns)]
     names: dict[Getter, str] = {getter: getter.name for getter in getters if isinstance(getter, Field)}
     fields = tuple(names.values())
-    names |= dict.fromkeys((VALUE, reading), VALUE_NAME)
+    names |= dict.fromkeys((VALUE, reading, event), VALUE_NAME)
     numeric = frozenset(names[getter] for getter in grouping.numeric if getter in names)
     return Wanted(selection, fields, numeric, gaps=bool(grouping.time_weighted))
 
@@ -95,7 +98,7 @@ def aggregated(batch: Batch, grouping: Grouping, budget_bytes: int) -> Iterator[
     # Keep the records that give at least one column a value.
     used = np.any([operand_of(batch, grouping, column).taken for column in grouping.stateful], axis=0)
     if grouping.where:
-        used &= present(cells_of(batch, reading))
+        used &= present(cells_of(batch, FILTERED[grouping.where]))
     if not used.any():
         return
     if not used.all():
@@ -113,6 +116,8 @@ def states_of(summary: Summary, grouping: Grouping, budget_bytes: int) -> Iterat
         needed = MEASURES[type(column.aggregate)]
         counts_all_records = column.value is ONE and not grouping.where
         counts = figures["readings"] if counts_all_records else figures["numbers"]
+        if column.value is event:
+            counts = counts - figures["zeros"]
         used |= counts > 0
         measures[Measure("count", source)] = counts
         if "sum" in needed:
@@ -239,8 +244,16 @@ class _Groups:
         cells, taken = self._operands[column]
         edges = np.arange(groups[-1] + 2)  # each group's number, and one more for the end of the last
         kept = taken[rows]
-        # Some aggregates take pairs. `companion` has the first item of each: the kind or the time.
-        companion: Cells | None = self._batch.kind if column.takes_kinds else None
+        if isinstance(aggregate, SharedGaps):
+            batch = self._batch
+            for start, end in pairwise(groups.searchsorted(edges).tolist()):
+                own = rows[start:end]
+                yield aggregate.of_columns(
+                    batch.kind.values, batch.kind.codes[own], batch.t_gen[own], batch.sequence[own]
+                )
+            return
+        # Some aggregates take pairs. `companion` has the first item of each: the time.
+        companion: Cells | None = None
         picks_by_time = column.takes_times and isinstance(aggregate, First | Last)
         if column.value is TIMED or picks_by_time:
             companion = self._batch.t_event  # only the values at a group's first or last time can win

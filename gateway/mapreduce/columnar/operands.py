@@ -17,14 +17,14 @@ from gateway.mapreduce.aggregates.time_weighted import TimeWeighted
 from gateway.mapreduce.columnar.batch import NO_TEXT, Batch, Mask, Texts, Values
 from gateway.mapreduce.columnar.readings import VALUE as VALUE_NAME
 from gateway.mapreduce.model.operators import Column, Field, Grouping
-from gateway.mapreduce.model.query import ATTRIBUTES, ONE, TIMED, VALUE, Getter, reading
+from gateway.mapreduce.model.query import ATTRIBUTES, ONE, TIMED, VALUE, Getter, event, is_off, reading
 from underlay.data.tables.parsing.cells import GAP_FIELD, is_marker
 
 Cells = Texts | Values | NDArray[Any]
 
 ATTRIBUTE_OF = {
     **{ATTRIBUTES[name]: name for name in ("device", "kind", "sequence", "t_event", "t_gen")},
-    **dict.fromkeys((VALUE, TIMED, reading), "value"),
+    **dict.fromkeys((VALUE, TIMED, reading, event), "value"),
 }
 """The attribute of a batch that stands for a getter."""
 _READING = "\0reading"
@@ -59,6 +59,10 @@ def cells_of(batch: Batch, getter: Getter) -> Cells:
         return batch.fields[getter.name]
     if getter is reading:
         return batch.fields.get(_READING, batch.value)
+    if getter is event:
+        values = batch.fields.get(_READING, batch.value)
+        numbers = np.where(values.numbers == 0, np.nan, values.numbers)
+        return _without_texts(values._replace(numbers=numbers), values.texts.test(is_off))
     if getter is ONE:
         return np.ones(len(batch), np.int8)
     attribute: Cells = getattr(batch, ATTRIBUTE_OF[getter])

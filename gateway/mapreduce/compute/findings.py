@@ -8,7 +8,7 @@ the warnings are written elsewhere.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import accumulate, pairwise
+from itertools import accumulate
 from math import ceil, inf
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -19,7 +19,6 @@ from numpy.typing import NDArray
 
 from gateway.mapreduce.columnar.summary import DAY_S
 from gateway.mapreduce.inputs.splits import FileSplit
-from gateway.observations.validation import UNNUMBERED_MIN
 from underlay.data.tables.checking.profile import (
     ROW,
     Coded,
@@ -46,13 +45,8 @@ _SPANS_MAX = 1_000_000
 _POINTS_MAX = 4_000_000
 """About this many readings are compared at a time."""
 _CHUNK_POINTS = 1 << 16
-_LATE_MAX = 4
-"""A sequence number may be this far behind because its message was late."""
 _ALL_EXAMPLES_READINGS_MAX = 50_000
 """In a larger input only one conflict is looked up, so that fewer files are read again."""
-
-Numbered = tuple[str, float, int]
-"""Device, time and sequence number."""
 
 
 class Tally(msgspec.Struct):
@@ -68,8 +62,6 @@ class Tally(msgspec.Struct):
     eras: list[int] = msgspec.field(default_factory=lambda: [0] * (len(ERAS_S) - 1))
     era_files: dict[int, str] = {}
     """A file with times in each era."""
-    numbering: list[Numbered] = []
-    """For a job that counts sequence numbers: both ends of each rising run."""
     missing_times: int = 0
     """The readings of tables whose column of times is empty. They are in no era."""
 
@@ -79,7 +71,6 @@ class Tally(msgspec.Struct):
         self.zeros += other.zeros
         self.texts += other.texts
         self.missing_times += other.missing_times
-        self.numbering = self.numbering + other.numbering
         self.files |= other.files
         self.eras = [count + more for count, more in zip(self.eras, other.eras, strict=True)]
         self.era_files = other.era_files | self.era_files
@@ -101,7 +92,6 @@ class Findings(msgspec.Struct):
     kinds: list[str]
     sentinels: list[float]
     """Numbers such as -999 that stand out among the values of their kind."""
-    restarts: list[tuple[Numbered, Numbered]]
     repeated: int = 0
     """The number of readings that repeat another reading exactly. Events are not compared."""
     repeated_within_files: int = 0
@@ -181,8 +171,7 @@ class InputProfile:
         sentinels: set[float] = set()
         for kind in dict.fromkeys(kinds_with_sentinels):
             sentinels.update(outliers(table[kinds.codes == kind], kinds.values[kind]))
-        restarts = _restarts(self._tally.numbering)
-        findings = Findings(self._files, self._tally, sorted(kinds.values), sorted(sentinels), restarts)
+        findings = Findings(self._files, self._tally, sorted(kinds.values), sorted(sentinels))
         file_devices = {file.layout.device_name for file in self._files if file.layout}
         devices = (device for device, _ in self._profile.rows)
         spans = zip(devices, table["first_s"].tolist(), table["last_s"].tolist(), strict=True)
@@ -278,22 +267,6 @@ class InputProfile:
 def series_hashes(series: Iterable[tuple[str, str]]) -> Hashes:
     """Hash pairs of device and kind."""
     return text_hashes(map("\0".join, series))
-
-
-def starts_again(before: Any, after: Any) -> Any:
-    """Whether a counter has wrapped or was reset, also for arrays. A small step back is a late message."""
-    return (after < (before - _LATE_MAX) / 2) & (before < UNNUMBERED_MIN)
-
-
-def _restarts(numbering: list[Numbered]) -> list[tuple[Numbered, Numbered]]:
-    """The consecutive readings of a device between which its counter started again."""
-    restarts: list[tuple[Numbered, Numbered]] = []
-    for earlier, later in pairwise(sorted(numbering)):
-        device, _, sequence = earlier
-        next_device, _, next_sequence = later
-        if device == next_device and starts_again(sequence, next_sequence):
-            restarts.append((earlier, later))
-    return restarts
 
 
 def _joined_columns(parts: Iterable[tuple[NDArray[Any], ...]]) -> tuple[NDArray[Any], ...]:

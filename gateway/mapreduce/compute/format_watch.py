@@ -18,15 +18,16 @@ from gateway.mapreduce.compute.files import blocks_of, records_of_file
 from gateway.mapreduce.compute.scratch import Scratch
 from gateway.mapreduce.data.records import Record
 from gateway.mapreduce.facts import Facts
-from gateway.mapreduce.inputs.intervals import about_interval_ends
 from gateway.mapreduce.inputs.levels import LEVELS, level_column
 from gateway.mapreduce.inputs.split_file import observations_in
 from gateway.mapreduce.inputs.splits import FileSplit
 from gateway.mapreduce.inputs.stored.lookups import Lookups
 from gateway.mapreduce.inputs.stored.stored_view import StoredView
 from gateway.mapreduce.model.directions import about_degrees, about_radians
+from gateway.mapreduce.model.interval_ends import follows_input, mixed_error
 from gateway.mapreduce.model.job import Job
 from gateway.mapreduce.model.operators import Grouping
+from gateway.storage.import_records.tables import REMAINDER_KIND
 from underlay.data.rules import YEAR_GUESSED
 from underlay.data.tables.columns.event_logs import EVENT_KIND
 from underlay.data.tables.columns.views import Wanted
@@ -34,7 +35,9 @@ from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.blocks import text_blocks
 
 _LEVEL_NAME = re.compile(rb"observation[ _]?level")
-_REPORTED_CODES = (YEAR_GUESSED.code, rules.INTERVAL_ENDS.code)
+_INTERVAL_NOTE = rules.INTERVALS_APPLIED(
+    "each time is the end of an interval, so its value counts for the time before it"
+)
 
 
 def with_format_facts(
@@ -42,17 +45,30 @@ def with_format_facts(
 ) -> Facts:
     """Add the warnings and observation levels of some files, or of a scratch file of stored readings."""
     warnings = [*about_degrees(job, facts.units), *about_radians(job)]
+    if follows_input(job):
+        warnings.append(_INTERVAL_NOTE)
     if isinstance(split, str):
-        if wanted.holds_until_next and job.imported.selects_interval_ends(wanted):
-            warnings.append(about_interval_ends())
+        if follows_input(job):
+            _check_only_interval_ends(split, job, wanted, scratch)
         levels = _stored_levels(split, job, view, scratch)
     else:
         for layout in filter(None, (file.layout for file in split.files)):
-            warnings += [warning for warning in layout.diagnostics if warning.code in _REPORTED_CODES]
+            warnings += [warning for warning in layout.diagnostics if warning.code == YEAR_GUESSED.code]
         levels = _levels_in_files(split, job, wanted)
     if _may_add_up_levels(job, wanted):  # only then is the split read again
         facts = replace(facts, added_levels=tuple(sorted(set(LEVELS).intersection(levels))))
     return replace(facts, format_warnings={warning.code: warning for warning in warnings})
+
+
+def _check_only_interval_ends(name: str, job: Job, wanted: Wanted, scratch: Scratch) -> None:
+    """Raise BadFile if the job selects other stored series too. The catalogue does not list live ones."""
+    with scratch.reading(name) as file:
+        series = dict.fromkeys((stored.id.device, stored.kind) for stored in observations_in(file))
+    for device, kind in series:
+        if kind == REMAINDER_KIND:  # the further cells of an imported row
+            continue
+        if job.imported.selects(wanted, [kind], [device]) and not job.imported.ends_intervals(device, kind):
+            raise mixed_error(f"{device} {kind}")
 
 
 def _may_add_up_levels(job: Job, wanted: Wanted) -> bool:

@@ -62,7 +62,7 @@ from gateway.mapreduce.model.getters import DeclaresUsage
 from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, Job, target_units
 from gateway.mapreduce.model.operators import Collector, Grouping, UserCodeError
 from gateway.mapreduce.model.outputs import outputs_of
-from gateway.mapreduce.model.query import TIMED, VALUE, reading
+from gateway.mapreduce.model.query import TIMED, VALUE, event, reading
 from gateway.storage.import_records.tables import REMAINDER_KIND, ImportedTable
 from underlay.data.database import connect, has_duckdb
 from underlay.data.tables.parsing.missing_times import NO_TIME
@@ -267,7 +267,7 @@ class MapAttempt:
         wanted = wanted_by(grouping, self._job.source)
         if isinstance(split, str):
             getters = {*grouping.key_parts, *(column.value for column in grouping.columns)}
-            uses_value = grouping.where or getters & {VALUE, TIMED, reading}
+            uses_value = grouping.where or getters & {VALUE, TIMED, reading, event}
             for stored, records in self._stored_pieces(split, wanted, uses_value=bool(uses_value)):
                 yield stored.batch, records, ""
             return

@@ -23,7 +23,7 @@ from gateway.mapreduce.aggregates import takes_numbers
 from gateway.mapreduce.columnar.batch import Batch, Doubles, Integers, Mask, Texts, Values, is_held
 from gateway.mapreduce.columnar.cells import combinations
 from gateway.mapreduce.columnar.summary import Summary
-from gateway.mapreduce.compute.findings import ERAS_S, POINT, SPAN, SplitProfile, Tally, starts_again
+from gateway.mapreduce.compute.findings import ERAS_S, POINT, SPAN, SplitProfile, Tally
 from gateway.mapreduce.compute.requests import MapRequest
 from gateway.mapreduce.compute.scratch import Scratch
 from gateway.mapreduce.data.records import Record
@@ -182,8 +182,6 @@ class Profiler:
         if value.texts.values and not self._skips_texts:
             is_text = value.texts.test(lambda text: not text.startswith(_UNUSUAL))
             tally.texts += int(self._has_numbers[batch.file[is_text]].sum())
-        if self._counts_sequence:
-            tally.numbering += _ends_of_runs(batch.take(self._numbered[batch.file]))
 
     def _count_origins(self, files: Integers, times_s: Doubles, readings: Integers | None = None) -> None:
         """Count readings by era, and record their files. For groups, `readings` has the size of each."""
@@ -243,14 +241,3 @@ def _column(cells: list[Any]) -> Values:
     if set(map(type, cells)) != {float} or not isfinite(sum(cells)):
         cells = [cell if is_held(cell) else f"{_UNUSUAL}{cell!r}" for cell in cells]
     return Values.of(cells)
-
-
-def _ends_of_runs(batch: Batch) -> list[tuple[str, float, int]]:
-    # Sort by device and time. A run starts at each new device, and where the counter starts again.
-    batch = batch.take(np.lexsort((batch.sequence, batch.t_event, batch.device.codes)))
-    starts = np.diff(batch.device.codes, prepend=-1) != 0
-    starts |= starts_again(np.roll(batch.sequence, 1), batch.sequence)
-    # Keep each run's first row and its last, which is the row before the next start.
-    ends = batch.take(starts | np.roll(starts, -1))
-    devices = [ends.device.values[code] for code in ends.device.codes]
-    return list(zip(devices, ends.t_event.tolist(), ends.sequence.tolist(), strict=True))

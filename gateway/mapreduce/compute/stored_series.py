@@ -25,7 +25,7 @@ from gateway.mapreduce.data.records import AnyRecord, Record, Row, is_large_file
 from gateway.mapreduce.facts import FURTHER_SERIES, NO_VALUE
 from gateway.mapreduce.model.job import Job
 from gateway.mapreduce.model.operators import Field, Grouping
-from gateway.mapreduce.model.query import ATTRIBUTES, VALUE, has_reading
+from gateway.mapreduce.model.query import ATTRIBUTES, FILTERED, VALUE
 from gateway.observations.formats.values import times_in
 from gateway.observations.readings import JPEG_START, is_event, json_value, value_candidates
 from gateway.observations.validation import UNNUMBERED_MIN
@@ -62,7 +62,7 @@ class StoredSeries:
         parts = job.operator.key_parts if isinstance(job.operator, Grouping) else ()
         self._key_fields = [part for part in parts if isinstance(part, Field)]
         self._mixes_kinds = isinstance(job.operator, Grouping) and _cannot_tell_kinds_apart(job.operator)
-        self._takes_all = isinstance(job.operator, Grouping) and job.operator.where in (None, has_reading)
+        self._takes_all = isinstance(job.operator, Grouping) and job.operator.where in (None, *FILTERED)
         self._empty = 0
         self._profile = Profile()
         self._waiting: list[tuple[tuple[_Series, _Trait | str, Any], float, float]] = []

@@ -24,6 +24,7 @@ from gateway.mapreduce.duplicates.passes import Survey, Workspace, run_pass
 from gateway.mapreduce.duplicates.spans import Overlap, find_overlap
 from gateway.mapreduce.inputs.same_instant import as_read
 from gateway.mapreduce.inputs.splits import AmbiguousFile, FileSplit, InputPlan, Inputs, plan_inputs
+from gateway.mapreduce.loading.interval_files import check_intervals
 from gateway.mapreduce.loading.job_input import expected_input, usage_of
 from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, JobSource
@@ -51,6 +52,8 @@ def plan_job(
     """
     expected = expected_input(source)
     plan = plan_inputs(inputs, expected)
+    if not plan.is_compared:
+        check_intervals(source, plan)
     rule = source.parameters.get(SAME_INSTANT_PARAMETER)
     if plan.is_compared or rule == "keep":
         return replace(plan, is_compared=True)

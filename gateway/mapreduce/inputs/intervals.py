@@ -1,29 +1,23 @@
-"""Warns a job that holds or adds up values, if each describes the interval before its time.
+"""Recognises input whose values each describe the interval before their time.
 
-Only the job can state the interval's length, because missing rows look like longer intervals.
 An export lacks the table's headings, so it marks each such reading with `MARK`.
 """
 
 from __future__ import annotations
 
 import re
-from collections import Counter
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from fnmatch import fnmatchcase
-from itertools import islice, pairwise
 from pathlib import Path
 
 import msgspec
 
-from gateway import rules
 from gateway.observations.formats.reading import device_name
 from underlay.data.tables.columns.views import Wanted
 from underlay.data.tables.layout import Layout
-from underlay.data.tables.opening.blocks import BLOCK_BYTES, blocks, text_blocks
+from underlay.data.tables.opening.blocks import text_blocks
 from underlay.data.tables.opening.per_file import reads_file
-from underlay.data.tables.parsing.rows import readings
-from underlay.diagnostics import Diagnostic
 
 MARK = "ends_interval"
 _INTERVAL = {"interval", "period", "hour"}
@@ -35,15 +29,6 @@ def ends_intervals(layout: Layout) -> bool:
     heading = " ".join(layout.names[at] for at in layout.time if 0 <= at < len(layout.names))
     words = {word.lower() for word in re.findall(r"[A-Z]?[a-z]+|[A-Z]+", heading)}
     return bool(words & _INTERVAL and words & _END)
-
-
-def reads_interval_ends(path: Path, layout: Layout, wanted: Wanted) -> bool:
-    """Whether a job gets such times from a table or an export."""
-    if ends_intervals(layout):
-        return True
-    aliases = [(name, kind) for kind, name in layout.kind_aliases.items()]
-    aliases += [(name, kind) for kind, names in layout.value_aliases.items() for name in names]
-    return any(selects(wanted, aliases, [kind], [device]) for device, kind in marked_series(path, layout))
 
 
 @reads_file
@@ -78,25 +63,6 @@ def selects(
     names += [kind for name, kind in aliases if name in names]
     device_names = [*wanted.devices, *map(device_name, wanted.devices)]
     return _matches(names, kinds) and _matches(device_names, devices)
-
-
-@reads_file
-def usual_step(path: Path, layout: Layout) -> str:
-    """The most frequent step between a file's first times, as a duration. Empty if there is none."""
-    head = islice(blocks(path, layout, 0, path.stat().st_size, 1, BLOCK_BYTES), 1)
-    times_s = readings(layout, head, lambda device, sequence, kind, t_event, *_: t_event, lambda *_: None)
-    steps_s = Counter(after - before for before, after in pairwise(sorted(set(times_s))))
-    if not steps_s:
-        return ""
-    [(step_s, _)] = steps_s.most_common(1)
-    return f"{step_s:g}s" if step_s % 60 else f"{step_s / 60:g}min"
-
-
-def about_interval_ends(length: str = "") -> Diagnostic:
-    return rules.INTERVAL_ENDS(
-        "each time is the end of an interval, but its value is counted from that time on",
-        f"Add --set interval_end={length or 'LENGTH'}, or give interval_end to .window() in a job file.",
-    )
 
 
 class _Line(msgspec.Struct):

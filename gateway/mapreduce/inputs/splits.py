@@ -25,7 +25,6 @@ from msgspec.structs import replace
 
 from gateway.mapreduce.data.errors import JobFailed
 from gateway.mapreduce.data.records import Record
-from gateway.mapreduce.inputs.intervals import about_interval_ends, reads_interval_ends, usual_step
 from gateway.mapreduce.inputs.key_ranges import KeyRanges
 from gateway.mapreduce.inputs.row_kinds import with_common_aliases
 from gateway.observations.formats.reading import device_name, kind_name, stored_pattern
@@ -268,9 +267,6 @@ class ExpectedInput(msgspec.Struct, frozen=True):
             layouts = layouts_for(tables, self.options, self.kind, self.missed_keys, self.wanted)
             by_path = with_common_aliases(dict(zip(tables, layouts, strict=True)), self.wanted)
         for path, layout in by_path.items():
-            with as_bad_file():
-                if self.wanted.holds_until_next and reads_interval_ends(path, layout, self.wanted):
-                    by_path[path] = layout.noting(about_interval_ends(usual_step(path, layout)))
             if self.needs_sequence and layout.sequence < 0 and not layout.native:
                 problem = "has no column of sequence numbers, so no gaps can be counted"
                 hint = "name it with --columns sequence=NAME; `birdhouse data look` shows gaps in time"

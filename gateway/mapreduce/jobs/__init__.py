@@ -17,8 +17,6 @@ from underlay.errors import suggestion
 
 WINDOWED = ("count", "hourly", "motion", "percentiles", "resample")
 """The jobs that have the parameter `timezone`."""
-OF_EVENTS = ("busiest", "motion")
-"""The jobs that take each reading as one event."""
 OF_TEXT = ("index", "wordcount")
 """The jobs that read lines of text, which only files have."""
 

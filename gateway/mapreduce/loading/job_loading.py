@@ -13,6 +13,7 @@ import sys
 import warnings
 from collections.abc import Callable, Mapping
 from dataclasses import replace
+from math import inf
 from types import ModuleType
 from typing import Any
 from zlib import crc32
@@ -30,8 +31,17 @@ from gateway.mapreduce.loading.job_imports import builtins_for
 from gateway.mapreduce.loading.job_modules import own_size_bytes
 from gateway.mapreduce.loading.printing import printing_to_stderr
 from gateway.mapreduce.loading.usage import find_usage, wanted_of
+from gateway.mapreduce.model.interval_ends import (
+    DATES,
+    NO_LENGTH,
+    depends_on_intervals,
+    needs_length,
+    unstated_error,
+    with_interval_ends,
+)
 from gateway.mapreduce.model.job import (
     IMPORTED_PARAMETER,
+    INTERVAL_PARAMETER,
     SAME_INSTANT_PARAMETER,
     SOURCE_BYTES_MAX,
     TABLE_PARAMETER,
@@ -77,6 +87,7 @@ def _load_uncached(source: JobSource) -> Job:
     same_instant = parameters.pop(SAME_INSTANT_PARAMETER, "keep")
     table_json = str(parameters.pop(TABLE_PARAMETER, "{}"))
     imported_json = str(parameters.pop(IMPORTED_PARAMETER, "{}"))
+    interval_s = parameters.pop(INTERVAL_PARAMETER, None)
     if same_instant not in ("keep", "once"):
         raise JobFailed(f"job {source.name}: {SAME_INSTANT_PARAMETER} can only be set to keep or once")
     try:
@@ -115,6 +126,8 @@ def _load_uncached(source: JobSource) -> Job:
             job = replace(
                 job, rebuilds_rows=True, imported=msgspec.structs.replace(imported, row_kinds=("*",))
             )
+    if depends_on_intervals(job):
+        job = _with_intervals(source, job, interval_s)
     if bounds:
         job = _bounded(source, job, bounds)
     if same_instant == "once" and not isinstance(job.operator, Grouping):
@@ -174,6 +187,22 @@ def _execute(source: JobSource) -> ModuleType:
 def _declares(module: ModuleType, parameter: str) -> bool:
     make = module.__dict__.get("job")
     return callable(make) and parameter in inspect.signature(make).parameters
+
+
+def _with_intervals(source: JobSource, job: Job, interval_s: Plain) -> Job:
+    """Adapt the job if the times of its files, or of the imports that it selects, end intervals."""
+    if interval_s is not None:
+        if not isinstance(interval_s, int | float) or not 0 <= interval_s < inf:
+            raise JobFailed(f"job {source.name}: {INTERVAL_PARAMETER} is internal; set interval_end instead")
+        return with_interval_ends(job, interval_s)
+    if not job.imported.intervals:
+        return job
+    tables = job.imported.selected_intervals(wanted_of(source, job))
+    if any(table.has_dates for table in tables):
+        raise unstated_error(DATES)
+    if tables and needs_length(job):
+        raise unstated_error(NO_LENGTH)
+    return with_interval_ends(job) if tables else job
 
 
 def _bounded(source: JobSource, job: Job, bounds: Mapping[str, Plain]) -> Job:

@@ -32,7 +32,7 @@ from gateway.mapreduce.aggregates.direction import MeanDirection
 from gateway.mapreduce.aggregates.time_weighted import TimeWeighted
 from gateway.mapreduce.data.errors import OBJECT_FILE
 from gateway.mapreduce.inputs.splits import Selection
-from gateway.mapreduce.loading.job_code import may_hide_lookups, nodes_of, parse
+from gateway.mapreduce.loading.job_code import may_hide_lookups, nodes_of
 from gateway.mapreduce.model.getters import (
     DeclaresUsage,
     Usage,
@@ -71,7 +71,6 @@ def wanted_of(source: JobSource, job: Job) -> Wanted:
         attributes=attributes,
         gaps=gaps,
         keeps_units=job.units == "keep",
-        holds_until_next=bool(job.filling and job.filling.holds_until_next),
     )
 
 
@@ -173,11 +172,6 @@ def fields_read_by(getter: object) -> tuple[str, ...]:
 
 def _names_of_fields(getters: Iterable[object]) -> tuple[str, ...]:
     return tuple(getter.name for getter in getters if isinstance(getter, Field))
-
-
-def is_same_code(one: str, other: str) -> bool:
-    """Whether two job files differ only in comments, docstrings and layout."""
-    return ast.dump(parse(one)) == ast.dump(parse(other))
 
 
 def _separable(operator: Operator, inspected: set[str]) -> tuple[str, ...]:

@@ -72,7 +72,6 @@ class Filling:
         counts: the columns that are 0 in an added row, whatever the method.
         time_weighted: the columns in which the latest value holds, whatever the method.
         directions: the columns in degrees, which `linear` fills along the shorter arc.
-        sums: whether this is a ready-made job that adds up the values of each window.
     """
 
     windows: Windows
@@ -82,18 +81,10 @@ class Filling:
     counts: tuple[str, ...] = ()
     time_weighted: tuple[tuple[str, TimeWeighted], ...] = ()
     directions: tuple[str, ...] = ()
-    sums: bool = False
 
     @property
     def reads_counters(self) -> bool:
         return any(isinstance(aggregate, Increase) for _, aggregate in self.time_weighted)
-
-    @property
-    def holds_until_next(self) -> bool:
-        """Whether the result assumes that each value describes the time from it to the next reading."""
-        if self.sums:
-            return not self.windows.lag_s
-        return bool(self.time_weighted) and not self.reads_counters and not self.windows.interval_s
 
     @property
     def first_needed_s(self) -> float:

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
+from math import inf
 from typing import Any
 from zlib import crc32
 
 import msgspec
 
+from gateway.mapreduce.aggregates.windows import Windows
 from gateway.mapreduce.data.keys import Key
 from gateway.mapreduce.inputs.key_ranges import KeyRanges
 from gateway.mapreduce.inputs.splits import BadFile, Selection
@@ -44,6 +46,8 @@ SAME_INSTANT_PARAMETER = "input.same_instant"
 copy of a reading counts. With `once`, equal readings count once even within a file. See `duplicates`."""
 IMPORTED_PARAMETER = "input.imported"
 """`Job.imported` as JSON. The gateway adds it from its catalogue."""
+INTERVAL_PARAMETER = "input.interval_s"
+"""Set if the files' times end intervals: their length, or 0 if the job needs none. See `interval_files`."""
 UNIT_PARAMETER = "input.unit."
 """Followed by a kind: the unit to which its stored readings are converted."""
 
@@ -222,6 +226,23 @@ def with_bounds(job: Job, selection: Selection) -> Job:
         operator=Grouping(grouping.key_parts, grouping.columns, grouping.where, windows),
         filling=filling,
     )
+
+
+def stated_selection(job: Job) -> Selection:
+    """Invert `with_bounds`."""
+    if job.filling and job.filling.time_weighted:
+        return msgspec.structs.replace(job.source, since_s=job.filling.since_s, until_s=job.filling.until_s)
+    return job.source.shifted(-lag_of(job.operator))
+
+
+def with_windows(job: Job, windows: Windows, selection: Selection) -> Job:
+    """Give a job that has windows other ones, and a new selection."""
+    grouping = job.operator
+    assert isinstance(grouping, Grouping)
+    windows = msgspec.structs.replace(windows, since_s=-inf, until_s=inf)
+    filling = job.filling and replace(job.filling, windows=windows, since_s=-inf, until_s=inf)
+    operator = Grouping(grouping.key_parts, grouping.columns, grouping.where, windows)
+    return with_bounds(replace(job, operator=operator, filling=filling), selection)
 
 
 def with_table(source: JobSource, table: TableOptions) -> JobSource:

@@ -22,9 +22,9 @@ import msgspec
 from gateway.mapreduce.aggregates import Aggregate, Last, Mean, MinMax, is_built_in, takes_numbers
 from gateway.mapreduce.aggregates.direction import MeanOfRadians, may_name_direction
 from gateway.mapreduce.aggregates.exact import Exact
-from gateway.mapreduce.aggregates.gaps import SharedGaps
 from gateway.mapreduce.aggregates.ordered import OrderedAggregate, SortedPoints
 from gateway.mapreduce.aggregates.quantile_sketch import QuantileSketch
+from gateway.mapreduce.aggregates.shared_gaps import SharedGaps
 from gateway.mapreduce.aggregates.time_weighted import TimeWeighted, carrier_of, extremes_of
 from gateway.mapreduce.aggregates.windows import Windows
 from gateway.mapreduce.data import keys
@@ -334,7 +334,7 @@ class Column:
 
     @property
     def takes_kinds(self) -> bool:
-        """Whether the aggregate takes (kind, value) pairs."""
+        """Whether the aggregate takes (kind, `t_gen`, value) triples."""
         return isinstance(self.aggregate, SharedGaps)
 
     @property
@@ -348,7 +348,7 @@ class Column:
         if isinstance(self.aggregate, MeanOfRadians):
             return self._marked_angle
         if self.takes_kinds:
-            return lambda record: (record.kind, self.value(record))
+            return lambda record: (record.kind, record.t_gen, self.value(record))
         return self.value
 
     def shares_state(self, other: Column) -> bool:
@@ -359,7 +359,9 @@ class Column:
 
     def pieces(self, state: Any) -> Iterator[bytes]:
         """Yield packed states that merge to this one."""
-        if isinstance(self.aggregate, OrderedAggregate) and isinstance(state, SortedPoints):
+        if (isinstance(self.aggregate, OrderedAggregate) and isinstance(state, SortedPoints)) or isinstance(
+            self.aggregate, SharedGaps
+        ):
             yield from self.aggregate.pieces(state)
         else:
             yield self.aggregate.pack(state)
@@ -442,7 +444,9 @@ class Grouping:
             column.name: column.aggregate for column in columns if isinstance(column.aggregate, TimeWeighted)
         }
         """The columns whose cell is a summary until `Filling` completes it."""
-        self.ordered_states = sum(isinstance(column.aggregate, OrderedAggregate) for column in self.stateful)
+        self.ordered_states = sum(
+            isinstance(column.aggregate, OrderedAggregate | SharedGaps) for column in self.stateful
+        )
         self.operands = [column.operand for column in self.stateful]
         self.numeric = [column.value for column in columns if takes_numbers(column.aggregate)]
         """The getters of the values that must be numbers."""

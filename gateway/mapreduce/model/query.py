@@ -37,14 +37,14 @@ from gateway.mapreduce.aggregates import (
     TimeWeightedMean,
     Variance,
 )
-from gateway.mapreduce.aggregates.gaps import SharedGaps
+from gateway.mapreduce.aggregates.shared_gaps import SharedGaps
 from gateway.mapreduce.aggregates.time_weighted import TimeWeighted
 from gateway.mapreduce.aggregates.windows import Windows
 from gateway.mapreduce.data.counters import report_misuse
 from gateway.mapreduce.inputs.splits import Selection
 from gateway.mapreduce.model.directions import is_direction, names_radians
 from gateway.mapreduce.model.filling import Filling, fill_method, partition_by_series
-from gateway.mapreduce.model.job import REDUCES, Job, with_bounds
+from gateway.mapreduce.model.job import REDUCES, Job, stated_selection, with_bounds, with_windows
 from gateway.mapreduce.model.joining import DIRECTIONS, NearestJoin, Side
 from gateway.mapreduce.model.operators import (
     Column,
@@ -54,9 +54,9 @@ from gateway.mapreduce.model.operators import (
     Mapper,
     Reducer,
     key_getter,
-    lag_of,
 )
 from gateway.observations.readings import value_candidates
+from underlay.data.meaning import STATES
 from underlay.data.tables.options import TableOptions
 from underlay.data.times import parse_bound
 from underlay.durations import duration_s
@@ -175,7 +175,9 @@ class Observations:
             if not 0 < length_s < inf:
                 raise ValueError(f"an interval must be a positive duration such as 30min, not {interval!r}")
             lag_s = 0 if interval_end is None else length_s
-            windows = structs.replace(windows, gap_max_s=length_s, interval_s=length_s, lag_s=lag_s)
+            windows = structs.replace(
+                windows, gap_max_s=length_s, interval_s=length_s, lag_s=lag_s, interval_source="job"
+            )
         # Only windows without a zone or a slide, and of whole seconds, can be given a zone later.
         can_move = not timezone and windows.slide_s == windows.size_s and windows.size_s.is_integer()
         in_zone = partial(_in_zone, self._span) if can_move else None
@@ -357,8 +359,6 @@ class Observations:
         ]
         return Filling(
             windows,
-            sums=self._quantity is not None
-            and any(type(column.aggregate) is Sum for column in grouping.columns),
             method="empty" if self._fill is None else self._fill,
             counts=tuple(counts),
             time_weighted=tuple(grouping.time_weighted.items()),
@@ -401,19 +401,13 @@ def series(query: Observations, by: str, value: str) -> Observations:
 def _in_zone(span: tuple[float | str | None, float | str | None], job: Job, zone: str) -> Job:
     """The job as if `window` had been given the zone. `span` has its bounds as they were written."""
     grouping = job.operator
-    source = job.source.shifted(-lag_of(grouping))
     if not isinstance(grouping, Grouping) or not grouping.windows:
         return job
-    # Undo the wider bounds that `with_bounds` gave to a time-weighted job.
-    if job.filling and grouping.time_weighted:
-        source = structs.replace(source, since_s=job.filling.since_s, until_s=job.filling.until_s)
+    source = stated_selection(job)
     # If the bounds are still those that were written, read them again in the new zone.
     if source == select(source.kind, source.device, *span):
         source = select(source.kind, source.device, *span, zone)
-    windows = structs.replace(grouping.windows, zone=zone, since_s=-inf, until_s=inf)
-    filling = job.filling and replace(job.filling, windows=windows, since_s=-inf, until_s=inf)
-    operator = Grouping(grouping.key_parts, grouping.columns, grouping.where, windows)
-    return with_bounds(replace(job, operator=operator, timezone=zone, filling=filling), source)
+    return with_windows(replace(job, timezone=zone), structs.replace(grouping.windows, zone=zone), source)
 
 
 def _key_name(part: str | Getter) -> str:
@@ -458,6 +452,23 @@ def has_reading(record: Any) -> bool:
     return reading(record) is not None
 
 
+def event(record: Any) -> Any:
+    """Like `reading`, but `Count` also skips 0 and states such as `off`: nothing happened then."""
+    value = reading(record)
+    return None if is_off(value) else value
+
+
+def is_event(record: Any) -> bool:
+    """The filter for `event`. Like `has_reading`, it does not slow a job down."""
+    return event(record) is not None
+
+
+def is_off(value: object) -> bool:
+    if isinstance(value, str):
+        return STATES.get(value.casefold()) == 0
+    return value == 0
+
+
 # The vectorized path recognizes these getters by identity.
 ATTRIBUTES: dict[str, Getter] = {
     name: attrgetter(name)
@@ -467,6 +478,8 @@ SEQUENCE = ATTRIBUTES["sequence"]
 VALUE = ATTRIBUTES["value"]
 ONE: Getter = _one
 TIMED = _timed(VALUE)
+FILTERED: dict[Getter, Getter] = {has_reading: reading, is_event: event}
+"""The built-in filters. Each keeps the records for which its getter gives a value."""
 
 _TYPES: dict[type, str] = {
     **dict.fromkeys((Count, Distinct), "BIGINT"),

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from gateway import rules
 from gateway.mapreduce.aggregates import Distinct, Gaps
-from gateway.mapreduce.aggregates.gaps import SharedGaps
+from gateway.mapreduce.aggregates.shared_gaps import SharedGaps, has_restarted
 from gateway.mapreduce.compute.examination import examine
 from gateway.mapreduce.compute.files import records_of_file
 from gateway.mapreduce.data.errors import NoOutput
@@ -277,6 +277,7 @@ def _about_names(
         _check_key(source, grouping, tables, result)
         for problem in _sequence_problems(grouping, tables, result):
             yield rules.UNRELIABLE_GAPS(problem)
+        yield from _about_restarts(grouping, result)
         yield from _missing_fields(source, grouping, tables, result, stored, set_prefix)
 
 
@@ -395,6 +396,18 @@ def _sequence_problems(grouping: Grouping, tables: Sequence[FileSplit], result: 
             keys.append("/".join(map(str, key)))
     if keys:
         yield f"no gaps are counted for {_listed(keys)}, whose readings have no sequence numbers"
+
+
+def _about_restarts(grouping: Grouping, result: Result) -> Iterator[Diagnostic]:
+    for column in grouping.columns:
+        if not column.takes_kinds:
+            continue
+        counts = ((key, row[column.name]) for key, row in result.rows())
+        keys = ["/".join(map(str, key)) for key, own in counts if own and own["seen"] and has_restarted(own)]
+        if keys:
+            yield rules.COUNTER_RESTART(
+                f"the sequence numbers of {_listed(keys)} restart, so each stretch is counted separately"
+            )
 
 
 def _kind_parameter(source: JobSource, set_prefix: str = "") -> str:

@@ -18,14 +18,14 @@ from gateway.mapreduce.compute.conflicts import Place, conflicting_rows
 from gateway.mapreduce.compute.findings import Findings
 from gateway.mapreduce.compute.stored_series import about_kinds, aggregates_across_kinds
 from gateway.mapreduce.inputs.splits import AmbiguousFile, matcher
-from gateway.mapreduce.jobs import OF_EVENTS, ready_made
 from gateway.mapreduce.loading.job_input import usage_of
 from gateway.mapreduce.loading.job_loading import load
-from gateway.mapreduce.loading.usage import is_same_code, wanted_of
-from gateway.mapreduce.model.getters import Usage
+from gateway.mapreduce.loading.usage import wanted_of
+from gateway.mapreduce.model.getters import Usage, getters_of
 from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, Job, JobSource
 from gateway.mapreduce.model.joining import NearestJoin
 from gateway.mapreduce.model.operators import Grouping
+from gateway.mapreduce.model.query import event, is_event
 from gateway.mapreduce.output.copies import about_copies
 from gateway.mapreduce.output.results import iso_time
 from underlay.data.rules import CONFLICTS, NON_NUMERIC
@@ -81,10 +81,8 @@ def check_input(
         yield about_outliers(findings.sentinels)
     yield from _unused_files(job, findings)
     yield from _odd_times(findings)
-    yield from _restarted_counters(findings)
-    if tally.zeros and source.name in OF_EVENTS and is_same_code(source.text, ready_made(source.name).text):
-        problem = f"{source.name} counts every row as an event, including {tally.zeros:,} with the value 0"
-        yield rules.ZERO_EVENTS(problem, "Use --missing=0 if 0 means that nothing happened.")
+    if tally.zeros and any(getter in (event, is_event) for getter in getters_of(job.does)):
+        yield rules.ROWS_UNUSED(f"the value 0 is no event ({counted(tally.zeros, 'reading')})")
 
 
 def _file_devices(source: JobSource, findings: Findings) -> Iterator[Diagnostic]:
@@ -194,17 +192,6 @@ def _unused_files(job: Job, findings: Findings) -> Iterator[Diagnostic]:
         yield rules.NO_MATCH(
             f"the job selects no reading from {abridged_list(list(wide), 3)}; "
             f"the kinds there are {abridged_list(list(kinds), 8)}"
-        )
-
-
-def _restarted_counters(findings: Findings) -> Iterator[Diagnostic]:
-    restarts = findings.restarts
-    if restarts:
-        (device, _, before), (_, time_s, after) = restarts[0]
-        yield rules.UNRELIABLE_GAPS(
-            f"the sequence numbers restart {counted(len(restarts), 'time')}, for example those of "
-            f"{device!r} from {before} to {after} at {iso_time(datetime.fromtimestamp(time_s, UTC), '')}; "
-            "the counts of missing and repeated numbers are wrong for such a device"
         )
 
 

@@ -11,6 +11,7 @@ from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.parsing import times
 from underlay.data.tables.parsing.recording_times import is_offset, lacks_date
+from underlay.data.tables.parsing.zone_column import joins_zones
 
 _DAY_ORDERS = ("dmy", "mdy", "ymd")
 DATE_FORMATS = ("iso", *_DAY_ORDERS)
@@ -40,6 +41,8 @@ def time_layout(
         are_small = layout.time_format == "s" and not any(re.match(r"\d{9}", cell) for cell in sample)
         if are_small and not is_stated:
             return None
+        return layout
+    if joins_zones(layout) and layout.time[:-1] == (at,):
         return layout
     for cell in sample[:_CHECKED_CELLS]:
         may_be_date = is_time_column or _DATE.match(cell)

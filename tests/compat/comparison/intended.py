@@ -70,6 +70,7 @@ _REFUSED = ("result became refusal",)
 _UNPLACED = 'or time = "arrival"'
 _TIMED_ITEMS = ("object: one recent item", "object: two recent items", "object: wrapped times")
 INTENDED: list[Intended] = [
+    Intended("A column of zones is applied", ("readings", "times", "warnings"), _has("column: zone")),
     Intended("A credential in JSON is not stored", ("readings",), _lost_only_a_credential),
     Intended(
         "An object without a single candidate has no value",

@@ -311,6 +311,7 @@ FAMILIES = {
     "heading": {
         "Timestamp": _time_heading("Timestamp"),
         "created_at": _time_heading("created_at"),
+        "interval end": _time_heading("Interval End"),
         "time with a zone": _time_heading("Date Time (UTC)"),
         "none for the time": _time_heading(""),
         "unit in brackets": _value_heading("Temperature [°F]"),
@@ -343,6 +344,7 @@ FAMILIES = {
         "row numbers": _extra_column("No.", lambda number: str(number + 1)),
         "notes": _extra_column("Notes", lambda number: "" if number % 5 else "checked, total ok"),
         "constant": _extra_column("site", lambda _: "north"),
+        "zone": _extra_column("timezone", lambda _: "America/Denver"),
         "trailing separator": _extra_column("", lambda _: ""),
         "date and time": _date_and_time,
         "no times": _without_times,

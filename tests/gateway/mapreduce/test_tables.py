@@ -80,30 +80,10 @@ def outcome_of(tmp_path, job, text, **options):
     return job_runs.run(job_runs.source_of(job, table=TableOptions(**options)), "local", [tmp_path / "t.csv"])
 
 
-def test_the_zeros_of_a_polled_motion_sensor_are_named_with_a_remedy_that_works(tmp_path):
-    text = "time,device,motion\n" + "".join(f"2024-06-02 10:0{n},a,{int(n == 1)}\n" for n in range(4))
-    assert "--missing=0" in text_of(outcome_of(tmp_path, "motion", text), "zero-as-event")
-    mended = outcome_of(tmp_path, "motion", text, missing=(0,))
-    assert [row["events"] for _, row in mended.result.rows()] == [1]
-
-
-def test_zeros_are_found_anywhere_in_a_file(tmp_path):
-    text = "time,device,motion\n" + "".join(f"{1717322400 + n},a,{int(n < 12_000)}\n" for n in range(12_003))
-    assert "including 3 with the value 0" in text_of(outcome_of(tmp_path, "motion", text), "zero-as-event")
-
-
 def test_gaps_counts_a_row_once_however_many_values_it_has(tmp_path):
     rows = ("1,20,50", "2,,", "4,21,", "4,21,")
     text = "device,time,seq,temperature,humidity\n" + "".join(f"a,171732240{r[0]},{r}\n" for r in rows)
     assert outcome_of(tmp_path, "gaps", text).result.table().rows == (("a", 1, 4, 3, 1, 1),)
-
-
-@pytest.mark.parametrize(
-    ("numbers", "warns"), [((254, 255, 0, 1), True), ((40, 41, 1), True), ((1, 3, 2, 4), False)]
-)
-def test_gaps_names_a_counter_that_starts_again(tmp_path, numbers, warns):
-    text = "device,time,seq,value\n" + "".join(f"a,171732240{t},{n},20\n" for t, n in enumerate(numbers))
-    assert ("restart 1 time," in text_of(outcome_of(tmp_path, "gaps", text), "unreliable-gaps")) == warns
 
 
 def test_an_estimate_is_called_one(tmp_path):
@@ -432,21 +412,12 @@ def test_sql_takes_an_offset_and_a_date_of_javascript(tmp_path):
 
 
 @pytest.mark.parametrize("heading", ["Time (UTC+5.5)", "Time (UTC+05.30)", "time_utc_plus_2", "Time (CET)"])
-def test_an_unclear_zone_in_a_heading_warns_and_yields_to_the_option(tmp_path, heading):
+def test_an_unclear_zone_in_a_heading_asks_and_yields_to_the_option(tmp_path, heading):
     text = f"{heading},temperature\n2024-06-01 10:00,1\n"
-    assert f"the zone in {heading!r} is unclear" in text_of(
-        outcome_of(tmp_path, "hourly", text), "ambiguous-timezone"
-    )
+    with pytest.raises(InputError, match="is unclear"):
+        outcome_of(tmp_path, "hourly", text)
     (row,) = outcome_of(tmp_path, "hourly", text, timezone="Asia/Kolkata").result.table().rows
     assert row[2] == "2024-06-01T10:00:00+05:30"
-
-
-def test_a_column_of_zones_gets_advice_that_works(tmp_path):
-    text = "time,tz,temperature\n2024-11-03 01:30,EDT,1\n2024-11-03 01:40,EST,2\n"
-    (warning,) = outcome_of(tmp_path, "hourly", text).diagnostics
-    assert "--columns 't_event=time+tz'" in warning.hint
-    rows = outcome_of(tmp_path, "hourly", text, columns="t_event=time+tz").result.table().rows
-    assert [row[2] for row in rows] == ["2024-11-03T05:00:00Z", "2024-11-03T06:00:00Z"]
 
 
 def test_names_in_digits_stay_apart(tmp_path):

@@ -81,6 +81,7 @@ EXPORTS = [  # the format, a table with the value 2 at `AT`, and its device, kin
     ),
     ("InfluxDB 2", f"table,_time,device,level\n0,{AT},tank,2", ("tank", "level", "", ["table"])),
     ("InfluxDB 1", "name,tags,time,mean\ncpu,host=a,1747216800000000000,2", ("cpu/host=a", "mean", "", [])),
+    ("InfluxDB 1", "name,time,mean\ncpu,1747216800000000000,2", ("cpu", "mean", "", [])),
 ]
 
 

@@ -64,6 +64,7 @@ from underlay.data.tables.parsing.repeated_hours import with_second_pass
 from underlay.data.tables.parsing.rows import aligned_cells, time_cell
 from underlay.data.tables.parsing.times import PER_SECOND, WRONG_SCALE_S, time_parser
 from underlay.data.tables.parsing.undated import with_date_note
+from underlay.data.tables.parsing.zone_column import joins_zones
 from underlay.data.tables.schema import Schema, stated
 from underlay.data.tables.survey import sample_blocks
 from underlay.diagnostics import Diagnostic
@@ -255,7 +256,7 @@ def _completed(group: list[Alike], options: TableOptions, schema: Schema | None)
         first, *others = alike.paths
         completed, are_local = complete(first, alike.layout, others) if others else next(of_singles)
         layouts.update(zip(alike.paths, completed, strict=True))
-        if are_local:
+        if are_local or joins_zones(alike.layout):
             with_local_times += alike.paths
     questions = max((layout.questions for layout in layouts.values()), key=len)
     if questions:  # one answer holds for all files

@@ -45,6 +45,15 @@ class ImportedKind(msgspec.Struct, frozen=True, array_like=True):
         return not self.devices or device in self.devices
 
 
+class IntervalTable(msgspec.Struct, frozen=True, array_like=True):
+    """An imported table whose times end intervals."""
+
+    kinds: tuple[str, ...]
+    devices: tuple[str, ...]
+    """Empty for all."""
+    has_dates: bool = False
+
+
 class ImportedNames(msgspec.Struct, frozen=True, omit_defaults=True):
     """What the catalogue says about the names in one job."""
 
@@ -58,8 +67,7 @@ class ImportedNames(msgspec.Struct, frozen=True, omit_defaults=True):
     row_kinds: tuple[str, ...] = ()
     """Patterns for the kinds from which rows with these columns are rebuilt."""
     has_wide_tables: bool = False
-    intervals: tuple[tuple[tuple[str, ...], tuple[str, ...]], ...] = ()
-    """For each table whose times end intervals: its kinds, and its devices (none: all)."""
+    intervals: tuple[IntervalTable, ...] = ()
     level_kinds: tuple[str, ...] = ()
     """The stored kinds of the tables that have observation levels (`levels`)."""
     converted_kinds: tuple[str, ...] = ()
@@ -112,7 +120,7 @@ class ImportedNames(msgspec.Struct, frozen=True, omit_defaults=True):
             level_kinds=tuple(sorted(level_kinds)),
             has_wide_tables=any(table.layout.wide for table in tables),
             intervals=tuple(
-                (tuple(table.kinds), _listed(table.devices))
+                IntervalTable(tuple(table.kinds), _listed(table.devices), has_dates=table.time_type == "date")
                 for table in tables
                 if ends_intervals(table.layout)
             ),
@@ -123,13 +131,20 @@ class ImportedNames(msgspec.Struct, frozen=True, omit_defaults=True):
         by_kind: dict[str, list[str]] = {}
         for device, kind in series:
             by_kind.setdefault(kind, []).append(device)
-        added = [((kind,), _listed(devices)) for kind, devices in by_kind.items()]
+        added = [IntervalTable((kind,), _listed(devices)) for kind, devices in by_kind.items()]
         return msgspec.structs.replace(self, intervals=(*self.intervals, *added))
 
-    def selects_interval_ends(self, wanted: Wanted) -> bool:
-        """Whether the job selects a table whose times are the ends of intervals."""
-        aliases = [(alias.name, alias.kind) for alias in self.kinds]
-        return any(selects(wanted, aliases, kinds, devices) for kinds, devices in self.intervals)
+    def selects(self, wanted: Wanted, kinds: Sequence[str], devices: Sequence[str]) -> bool:
+        """Whether a job selects any of these stored series."""
+        return selects(wanted, [(alias.name, alias.kind) for alias in self.kinds], kinds, devices)
+
+    def selected_intervals(self, wanted: Wanted) -> list[IntervalTable]:
+        return [table for table in self.intervals if self.selects(wanted, table.kinds, table.devices)]
+
+    def ends_intervals(self, device: str, kind: str) -> bool:
+        """Whether the times of a stored series end intervals."""
+        tables = (table for table in self.intervals if kind in table.kinds)
+        return any(device in table.devices or not table.devices for table in tables)
 
     def is_converted(self, name: str) -> bool:
         """Whether an import has converted values of the kind that the job calls `name`."""

@@ -14,6 +14,7 @@ from birdhouse import ImportFailed, InputError, Observations, Sum, TableOptions,
 from gateway.api_client import ApiClient
 from gateway.cluster.client import client_of
 from gateway.imports.client import bodies, upload
+from gateway.mapreduce.api import job_runs
 from gateway.mapreduce.api.job_runs import run
 from gateway.mapreduce.api.job_sql import run_sql
 from gateway.mapreduce.data.errors import JobFailed
@@ -478,16 +479,19 @@ def test_an_export_and_its_import_know_that_times_end_intervals(service, tmp_pat
     assert export(service, copy, "load", form).split() == exported.read_text().split()
     gateway = JobApiClient(client_of(service.folder, Role.ADMIN))
 
-    def integrals(device, paths, **settings):
-        settings |= {"how": "integral", "window": "1d", "kind": heading, "device": device}
-        source = ready_made("resample", settings)
-        result = run_local(source, paths) if paths else run_deployed(gateway, source)[1]
-        assert ("interval-ends" in result.facts.format_warnings) == ("interval_end" not in settings)
+    def values(device, paths, **settings):
+        source = ready_made("resample", settings | {"window": "1d", "kind": heading, "device": device})
+        result = job_runs.run(source, "local", paths).result if paths else run_deployed(gateway, source)[1]
         return [row["value"] for _, row in result.rows()]
 
     for device, paths in [(meter, [table]), (meter, []), (copy, [exported]), (copy, [])]:
-        assert integrals(device, paths) != [3]
-        assert integrals(device, paths, interval_end="30min") == [3]
+        assert values(device, paths, how="sum") == [6]
+        assert values(device, paths, how="integral", interval_end="30min") == [3]
+        if paths:
+            assert values(device, paths, how="integral") == [3]
+        else:
+            with pytest.raises(JobFailed, match="interval_end=LENGTH"):
+                values(device, paths, how="integral")
 
 
 @pytest.mark.parametrize(

@@ -11,6 +11,7 @@ from gateway.imports.client import usual_rows
 from gateway.mapreduce.compute import map_attempt
 from gateway.mapreduce.compute.stored_series import StoredSeries
 from gateway.mapreduce.executors.local import run_local
+from gateway.mapreduce.inputs.splits import BadFile
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.model.job import JobSource, with_table
 from gateway.observations.formats.decoder import Decoder
@@ -111,14 +112,12 @@ def test_a_live_marker_ends_a_hold(store, topic):
         assert_ends_with(stored_rows(store, source), expected)
 
 
-def test_times_that_end_intervals_need_their_length(store):
+def test_the_store_needs_the_length_of_intervals_for_an_integral(store):
     rows = "".join(f"12345678901,2,2025-03-{time}Z\n" for time in ("01T23:00", "01T23:30", "02T00:00"))
     path = Path(written("Account,Load (kW),Interval End Time\n" + rows))
     store.add(path)
-    for settings in (INTEGRAL, {"how": "sum"}):
-        source = ready_made("resample", settings)
-        assert "interval_end=30min" in run_local(source, [path]).facts.format_warnings["interval-ends"].hint
-        assert "interval-ends" in store.result(source).facts.format_warnings
+    with pytest.raises(BadFile, match="interval_end=LENGTH"):
+        store.result(ready_made("resample", INTEGRAL))
     source = ready_made("resample", INTEGRAL | {"interval_end": "30min"})
     assert_ends_with(rows_of(run_local(source, [path])), (3, 3, 1.5 / 24))
     assert_ends_with(stored_rows(store, source), (3, 3, 1.5 / 24))

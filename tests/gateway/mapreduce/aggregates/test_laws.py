@@ -34,8 +34,8 @@ from gateway.mapreduce.aggregates import (
     Unsuitable,
     Variance,
 )
-from gateway.mapreduce.aggregates.gaps import SharedGaps
 from gateway.mapreduce.aggregates.laws import violations
+from gateway.mapreduce.aggregates.shared_gaps import SharedGaps
 
 NUMBERS = st.one_of(
     st.integers(-(2**60), 2**60),
@@ -67,7 +67,7 @@ CASES: list[tuple[Aggregate[Any, Any, Any], st.SearchStrategy[Any]]] = [
     (First(), st.tuples(NUMBERS, ITEMS)),
     (Last(), st.tuples(NUMBERS, ITEMS)),
     (Gaps(), st.integers(-20, 20)),
-    (SharedGaps(Gaps(0)), st.tuples(st.sampled_from("ab"), st.integers(-5, 5))),
+    (SharedGaps(Gaps(0)), st.tuples(st.sampled_from("ab"), st.floats(-9, 9), st.integers(-5, 20))),
 ]
 IDS = [repr(aggregate) for aggregate, _ in CASES]
 SAFE = [(aggregate, values) for aggregate, values in CASES if aggregate.safe_under_duplicates]

@@ -4,6 +4,7 @@ from fractions import Fraction
 from itertools import pairwise
 from math import ceil, inf
 from random import Random
+from statistics import median
 
 import pytest
 
@@ -189,7 +190,12 @@ def test_a_counter_reports_what_is_no_plain_rise(tmp_path, counts, message):
 
 @pytest.mark.parametrize(
     ("count", "silent_days"),
-    [(220, [(None, 0)] * 3), (140, [(0, 0), (0, 0), (30, 1)]), (110, [(0, 0), (0, 0), (0, 1)])],
+    [
+        (220, [(None, 0)] * 3),
+        (140, [(None, 0)] * 3),
+        (120, [(0, 0), (0, 0), (10, 1)]),
+        (110, [(0, 0), (0, 0), (0, 1)]),
+    ],
 )
 def test_a_counter_does_not_cover_days_without_readings(tmp_path, count, silent_days):
     counts = {0: 100, 1: 110, 4: count, 5: count + 10}
@@ -201,7 +207,7 @@ def test_a_counter_does_not_cover_days_without_readings(tmp_path, count, silent_
         (10, 1),
         (None, 0),
     ]
-    assert ("outage" in result.facts.incidents) == (count > 210)
+    assert ("outage" in result.facts.incidents) == (count > 120)
 
 
 @pytest.mark.parametrize(("bounds", "codes"), [({}, ["partly-covered"]), ({"until": "2025-01-11"}, [])])
@@ -243,7 +249,7 @@ def exact_row(changes, start_s, end_s, hold_s):
         on_s += held_s if value else 0
     numbers = [(time_s, Fraction(str(value))) for time_s, value in sorted(changes) if value != "MM"]
     numbers = without_dropouts(numbers)
-    steps, sizes, in_outage = [], [], False
+    steps, sizes, durations_s, in_outage = [], [], [], False
     for (before_s, before), (time_s, after) in pairwise(numbers):
         step = after if 0 <= after < before * 9 / 10 else after - before
         if start_s < time_s <= end_s:
@@ -251,8 +257,13 @@ def exact_row(changes, start_s, end_s, hold_s):
         skips_window = ceil(time_s / HOUR_S) - ceil(before_s / HOUR_S) > 1
         if skips_window and before_s < end_s and time_s > start_s:
             in_outage |= step > 10 * max(sizes[-10:], default=inf)
+            if sizes:
+                larger = step / median(sizes[-10:])
+                slower = (time_s - before_s) / median(durations_s[-10:])
+                in_outage |= larger > 1.5 and 1.5 < slower <= 4 * larger
         if step:
             sizes.append(abs(step))
+            durations_s.append(time_s - before_s)
     last_s = max(time_s for time_s, _ in changes if time_s < end_s) if covered_s else -inf
     is_counted = covered_s and (numbers[-1][0] >= end_s or last_s > start_s)
     row = {

@@ -60,6 +60,7 @@ from underlay.data.tables.columns.value_column import with_guessed_value, with_v
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.parsing.cells import LONG_DIGITS
+from underlay.data.tables.parsing.zone_column import with_zone_column
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
 
@@ -222,6 +223,8 @@ class _Table:
         self.guesses_time = timed and not self.time and not known
         if timed and not self.time:
             self.time = with_half_day(time_columns(names, sample, free, options.time_format), sample, free)
+        if self.time and (time or not self.known_as("t_event")):  # a remembered time stays as it was
+            self.time = with_zone_column(self.time, names, sample, options)
         self.free = [at for at in free if at not in (*self.time, *self.tags)]
         if self._platform:
             self.free = [at for at in self.free if names[at].startswith(self._platform.readings)]

@@ -71,8 +71,6 @@ class Wanted(msgspec.Struct, frozen=True):
     """Whether the job holds values over time, and so must see where a sensor has none."""
     keeps_units: bool = False
     """Whether it needs each value in the unit in which the table has it."""
-    holds_until_next: bool = False
-    """Whether it assumes that each value lasts from its time to the next reading."""
     needs_dates: bool = False
     """Whether it certainly depends on the dates, as windows and imports do."""
     unread: tuple[str, ...] = ()

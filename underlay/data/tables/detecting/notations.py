@@ -28,11 +28,12 @@ from underlay.data.tables.options import TableOptions
 from underlay.data.tables.parsing import times
 from underlay.data.tables.parsing.cells import decimal_evidence, decimal_sign
 from underlay.data.tables.parsing.missing_times import is_missing_time
-from underlay.data.tables.parsing.named_zones import named_zone, zone_question
+from underlay.data.tables.parsing.named_zones import named_zone, names_a_zone, zone_question
 from underlay.data.tables.parsing.recording_times import clock_pattern, format_for_file
 from underlay.data.tables.parsing.repeated_hours import all_lines_have
 from underlay.data.tables.parsing.rows import aligned_cells, cells_of, time_cell
 from underlay.data.tables.parsing.short_years import short_dates, year_place, year_place_in_name
+from underlay.data.tables.parsing.zone_column import column_question
 from underlay.diagnostics import Diagnostic
 
 _DECIMAL_BLOCKS_MAX = 32
@@ -183,10 +184,12 @@ def with_notations(
             layout = with_date_question(layout, rows)
             layout = with_month_question(layout, sample)
     if not zone and has_local_times(layout, rows):
-        question = zone_question(heading)
+        question = zone_question(heading) if names_a_zone(heading) else column_question(layout, rows)
         if question:
-            layout = replace(layout, questions=(*layout.questions, question))
-        return layout.noting(_without_zone(layout, heading))
+            return replace(layout, questions=(*layout.questions, question))
+        return layout.noting(
+            rules.UTC_ASSUMED("the times have no zone and are read as UTC", "Set the zone with --timezone.")
+        )
     return layout
 
 
@@ -302,15 +305,3 @@ def _about_format(form: str, heading: str, sample: list[str]) -> Iterator[Diagno
         yield rules.AMBIGUOUS_TIME("the times fall on 1 January 1970", hint)
     elif form == "s" and heading != "t_event" and ends_with_small_number:
         yield guessed(f"{heading!r} is read as seconds since 1970", hint)
-
-
-def _without_zone(layout: Layout, heading: str) -> Diagnostic:
-    hint = "Set the zone with --timezone."
-    column = next(filter(times.ZONE_COLUMN.fullmatch, layout.names), "")
-    if column:
-        joined = "+".join([*(layout.names[at] for at in layout.time), column])
-        hint = f"To apply the column {column!r}, use --columns 't_event={joined}'."
-        return rules.AMBIGUOUS_ZONE("the times are read as UTC", hint)
-    if re.search(r"(?i:UTC|GMT)|\([A-Z]{2,3}T\)|(Standard|Daylight) Time", heading):
-        return rules.AMBIGUOUS_ZONE(f"the zone in {heading!r} is unclear, so the times are read as UTC", hint)
-    return rules.UTC_ASSUMED("the times have no zone and are read as UTC", hint)

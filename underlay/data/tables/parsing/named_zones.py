@@ -14,6 +14,11 @@ from underlay.data.tables.options import TableOptions
 from underlay.data.tables.parsing.times import OFFSETS_H
 
 _HEADING = re.compile(r"(?i)Date[-_ ]?Time[_ ]?\((?!local)([A-Z]{2,4}T(?:/[A-Z]{3,5})?|[A-Z][\w. ]+ Time)\)")
+_UTC = re.compile(r"(?i)UTC|GMT")
+_UNCLEAR = re.compile(
+    r"(?i:UTC|GMT)\D{0,7}0?[1-9]|\((?!L|GMT)(?P<name>[A-Z]{2,3}T)\)|(?<!Local )(Standard|Daylight) Time"
+)
+"""Mentions of a zone other than UTC. `LST` is the local standard time of any place."""
 _PAIR = re.compile(r"(?i)(?<![A-Z])(?=([A-Z]{2,3}T)[\W_]([A-Z]{2,3}T)(?![A-Z]))")
 _UNSIGNED_OFFSET = re.compile(r"(?i)(?:GMT|UTC)[ _]*(0?[1-9]|1[0-4])[:_ ]?(00|30|45)(?!\d)")
 _REGIONS = {
@@ -37,13 +42,28 @@ def named_zone(heading: str) -> str:
     return zones[0] if len(zones) == 1 else ""
 
 
+def names_a_zone(heading: str) -> bool:
+    """Whether a heading mentions a zone, clearly or not."""
+    return bool(_UTC.search(heading) or zone_question(heading))
+
+
 def zone_question(heading: str) -> Question | None:
     """What to ask if `named_zone` has no answer. None if the heading names no zone."""
-    if not _HEADING.fullmatch(heading) and not _possible_zones(heading):
+    mention = _UNCLEAR.search(heading)
+    if not mention and not _HEADING.fullmatch(heading) and not _possible_zones(heading):
         return None
-    zones = _possible_zones(heading) or ["UTC"]
+    name = mention["name"] if mention else None
+    zones = _possible_zones(heading) or [*_zones_of(name or ""), "UTC"]
     choices = tuple(Choice(f"the times are in {zone}", TableOptions(timezone=zone)) for zone in zones)
     return Question("time", f"the zone in {heading!r} is unclear; --timezone takes any zone", choices)
+
+
+def _zones_of(abbreviation: str) -> list[str]:
+    """An abbreviation's fixed offset, and the regions that use it for a part of the year."""
+    zones = [zone for zone, names in _REGIONS.items() if abbreviation in names[0].split("/")]
+    if abbreviation in OFFSETS_H:
+        return [f"UTC{OFFSETS_H[abbreviation]:+03}:00", *zones]
+    return zones
 
 
 def _possible_zones(heading: str) -> list[str]:

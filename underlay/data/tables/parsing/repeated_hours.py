@@ -22,6 +22,7 @@ from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.blocks import Block, blocks, count_lines
 from underlay.data.tables.parsing.rows import aligned_cells, fitted, time_cell
 from underlay.data.tables.parsing.times import RepeatedTime, table_zone, time_parser
+from underlay.data.tables.parsing.zone_column import joins_zones
 
 _DAY_S = 86_400
 _WEEK_S = 7 * _DAY_S
@@ -41,10 +42,11 @@ def with_second_pass(path: Path, layout: Layout) -> Layout:
     it. A file whose times mostly fall is read from its end. The result is in line numbers, so that the
     reader of a part needs no other rows.
     """
-    if not layout.timezone or not isinstance(table_zone(layout.timezone), ZoneInfo):
+    if not joins_zones(layout) and not isinstance(table_zone(layout.timezone), ZoneInfo):
         return layout
     parse = time_parser(layout.time_format, layout.timezone)
-    if all(_is_one_usual_day(data, layout, parse) for _, data in blocks(path, layout)):
+    is_usual = (_is_one_usual_day(data, layout, parse) for _, data in blocks(path, layout))
+    if not joins_zones(layout) and all(is_usual):
         return layout
 
     order = _read_order(path, layout, parse)
@@ -191,7 +193,7 @@ def blocks_near_changes(path: Path, layout: Layout) -> Iterator[Block]:
     """Yield the first block, and then at least all rows whose time of day is in an hour that can repeat.
 
     All rows are yielded unless every row of the first block has a clock with a colon, and the block has no
-    year before 1970.
+    year before 1970, and the zone is not in a column.
     """
     remaining = blocks(path, layout)
     first = next(remaining, None)
@@ -201,7 +203,7 @@ def blocks_near_changes(path: Path, layout: Layout) -> Iterator[Block]:
     _, first_data = first
     lines = first_data.splitlines()[1:]
     may_have_clocks = layout.time_format in ("iso", "dmy", "mdy", "ymd")
-    if not may_have_clocks or layout.sections or not _has_recent_clocks(lines, layout):
+    if joins_zones(layout) or not may_have_clocks or layout.sections or not _has_recent_clocks(lines, layout):
         yield from remaining
         return
     hours = repeated_hours(table_zone(layout.timezone))

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
-from datetime import UTC, datetime, timedelta, timezone, tzinfo
+from datetime import datetime, timedelta, timezone, tzinfo
 from functools import lru_cache
 from itertools import chain
 from math import inf
@@ -71,7 +71,6 @@ _COMPACT = re.compile(r"((?:1[6-8](?=\d{6}$)|19|20)\d\d[01]\d[0-3]\d)(\d\d|\d{4}
 _DATE_AND_HOUR = re.compile(
     r"(\d{8}|\d+[-./]\d+[-./]\d+|\d{4} (?:\d\d?|[A-Za-z]+) \d\d?) (\d\d?)(?: (\d\d?))?(?: ([0-5]?\d))?"
 )
-ZONE_COLUMN = re.compile(r"tz(_cd)?|time[ _]?zone|utc[ _]?offset", re.IGNORECASE)
 OFFSETS_H = {"Z": 0, "UTC": 0, "GMT": 0, "CET": 1, "CEST": 2, "EET": 2, "EEST": 3, "JST": 9}
 OFFSETS_H |= {"EST": -5, "EDT": -4, "CDT": -5, "MST": -7, "MDT": -6, "PST": -8, "PDT": -7}
 _DATE_LETTERS_MAX = 1000
@@ -117,18 +116,19 @@ def time_parser(form: str, zone_name: str = "") -> Callable[[str], float]:
                 offset_s = 0.0
         except (ValueError, OverflowError):
             raise _invalid(cell, form) from None
-        if moment.tzinfo is not None:
-            return moment.timestamp() + offset_s
-        first_s = moment.replace(tzinfo=zone).timestamp()
-        if zone is UTC:
-            second_s = first_s
-        else:
-            second_s = moment.replace(tzinfo=zone, fold=1).timestamp()
+        if moment.tzinfo is None:
+            moment = moment.replace(tzinfo=zone)
+        first_s = moment.timestamp()
+        if isinstance(moment.tzinfo, timezone):  # a fixed offset
+            return first_s + offset_s
+        second_s = moment.replace(fold=1).timestamp()
         # With `fold=1`, a repeated local time gives a later moment, and a skipped one an earlier moment.
         if second_s > first_s:
             raise RepeatedTime(first_s + offset_s, second_s + offset_s)
         if second_s < first_s:
-            raise ValueError(f"{cell!r} does not exist in {zone_name}, where the clocks went forward")
+            raise ValueError(
+                f"{cell!r} does not exist in {zone_name or moment.tzinfo}, where the clocks went forward"
+            )
         return first_s + offset_s  # a recording runs on while the clocks change
 
     return from_number if per_second else from_text

@@ -1,0 +1,233 @@
+"""Interval ends, columns of zones, zeros and restarts give one result from a file and from the store."""
+
+from pathlib import Path
+
+import pytest
+
+from gateway.mapreduce.api import job_runs, job_sql
+from gateway.mapreduce.data.errors import JobFailed
+from gateway.mapreduce.executors.local import run_local
+from gateway.mapreduce.inputs.splits import BadFile
+from gateway.mapreduce.jobs import ready_made
+from gateway.mapreduce.model.job import JobSource, with_table
+from tests.gateway.imports.client.list_store import Store
+from tests.gateway.mapreduce.scene import IMPORT
+from underlay.data.tables.ambiguity import Ambiguous
+from underlay.data.tables.options import TableOptions
+from underlay.errors import InputError
+
+pytestmark = pytest.mark.integration
+
+ENDS = (
+    "Interval End,kWh\n2025-06-01T12:00Z,1\n2025-06-02T00:00Z,2\n2025-06-02T12:00Z,4\n2025-06-03T00:00Z,8\n"
+)
+DAILY_SUM = {"how": "sum", "window": "1d"}
+DAILY_INTEGRAL = {"how": "integral", "window": "1d"}
+
+
+@pytest.fixture(autouse=True)
+def _in_own_folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+def written(text, name="t.csv"):
+    Path(name).write_text(text)
+    return Path(name)
+
+
+def column(result, name):
+    return [row[name] for _, row in sorted(result.rows(), key=lambda pair: pair[0])]
+
+
+def over_files(source, *paths):
+    return job_runs.run(source, "local", paths)
+
+
+def stored(*paths):
+    store = Store()
+    for path in paths:
+        store.add(path)
+    return store
+
+
+def on_every_route(source, text, name):
+    """A column of the result, which must be the same from the file and from the store."""
+    path = written(text)
+    outcome = over_files(source, path)
+    assert not [found for found in outcome.diagnostics if found.severity == "warning"]
+    cells = column(outcome.result, name)
+    assert column(stored(path).result(source), name) == cells
+    return cells
+
+
+@pytest.mark.parametrize(
+    ("source", "text", "sums"),
+    [
+        (ready_made("resample", DAILY_SUM), ENDS, [3, 12]),
+        (ready_made("resample", DAILY_SUM), ENDS.replace("\n", ",note\n"), [3, 12]),
+        (ready_made("resample", DAILY_SUM | {"since": "2025-06-02", "until": "2025-06-03"}), ENDS, [12]),
+        (ready_made("resample", DAILY_SUM | {"interval_start": "12h"}), ENDS, [1, 6, 8]),
+        (ready_made("resample", DAILY_SUM), ENDS.replace("Interval End", "time"), [1, 6, 8]),
+        (
+            ready_made("resample", DAILY_SUM),
+            "Interval End,kWh\n2025-06-01T00:29:59Z,1\n2025-06-01T23:59:59Z,2\n",
+            [3],
+        ),
+        (
+            JobSource(
+                "own",
+                "own.py",
+                IMPORT + "job = Observations().key('device').window('1d').aggregate(value=Sum())",
+            ),
+            ENDS,
+            [3, 12],
+        ),
+    ],
+    ids=["ends", "further column", "bounds", "stated as starts", "plain times", "last seconds", "job file"],
+)
+def test_a_sum_counts_a_reading_in_the_window_in_which_its_interval_ends(source, text, sums):
+    assert on_every_route(source, text, "value") == sums
+
+
+def test_an_integral_takes_the_length_of_intervals_from_the_file_and_leaves_a_missing_row_uncovered():
+    text = ENDS + "2025-06-04T00:00Z,1\n"
+    outcome = over_files(ready_made("resample", DAILY_INTEGRAL), written(text))
+    assert column(outcome.result, "value") == [36, 144, 12]
+    assert column(outcome.result, "coverage") == [1, 1, 0.5]
+    assert "times-end-intervals" in [found.code for found in outcome.diagnostics]
+
+
+@pytest.mark.parametrize(
+    ("settings", "text", "length"),
+    [
+        (DAILY_SUM, "Period End,kWh\n2025-06-01,1\n2025-06-02,2\n", "1d"),
+        (DAILY_INTEGRAL, ENDS + "2025-06-03T05:00Z,1\n", "720min"),
+    ],
+    ids=["dates", "irregular"],
+)
+def test_unclear_intervals_stop_the_job(settings, text, length):
+    source, path = ready_made("resample", settings), written(text)
+    with pytest.raises(Ambiguous) as caught:
+        over_files(source, path)
+    assert [choice.parameters for choice in caught.value.choices] == [
+        {"interval_end": length},
+        {"interval_start": length},
+    ]
+    with pytest.raises(BadFile, match="interval_end=LENGTH"):
+        stored(path).result(source)
+
+
+def test_a_job_stops_if_only_some_of_its_times_end_intervals():
+    paths = written(ENDS), written("time,rain\n2025-06-02T00:00Z,5\n", "gauge.csv")
+    source, store = ready_made("resample", DAILY_SUM), stored(*paths)
+    with pytest.raises(BadFile, match="not those of gauge"):
+        over_files(source, *paths)
+    with pytest.raises(JobFailed, match="not those of gauge rain"):
+        store.result(source)
+    for kind, sums in [("kwh", [3, 12]), ("rain", [5])]:
+        source = ready_made("resample", DAILY_SUM | {"kind": kind})
+        assert (
+            column(over_files(source, *paths).result, "value")
+            == column(store.result(source), "value")
+            == sums
+        )
+
+
+def test_an_executor_never_reads_ends_as_starts():
+    with pytest.raises(BadFile, match="interval_end=LENGTH"):
+        run_local(ready_made("resample", DAILY_SUM), [written(ENDS)])
+
+
+def hours_utc(text, **options):
+    """The hour of each reading, which must be the same in `readings` and in a job."""
+    path, table = written(text), TableOptions(**options)
+    rows = job_sql.run_sql("select t_event from readings order by 1", [path], table).result.table().rows
+    result = over_files(with_table(ready_made("hourly"), table), path).result
+    assert sorted(key[-1] for key, _ in result.rows()) == [time_s for (time_s,) in rows]
+    return [time_s // 3600 % 24 for (time_s,) in rows]
+
+
+@pytest.mark.parametrize(
+    ("heading", "rows", "hours"),
+    [
+        ("time,timezone", ["2025-01-05 10:00,America/Denver", "2025-07-05 10:00,America/Denver"], [17, 16]),
+        ("time,timezone", ["2025-01-05 10:00,America/Denver", "2025-01-06 10:00,Europe/Berlin"], [17, 9]),
+        ("time,timezone", [f"2025-11-02 0{hour}:00,America/Denver" for hour in (0, 1, 1, 2)], [6, 7, 8, 9]),
+        ("datetime,tz_cd", ["2025-11-02 01:00,EDT", "2025-11-02 01:00,EST"], [5, 6]),
+        ("date,time,utc_offset", ["25.01.2025,10:00,+02:00"], [8]),
+        ("time,utc_offset", ["2025-01-05T10:00:00,-7"], [17]),
+        ("time,timezone", ["2025-01-05T10:00Z,America/Denver"], [10]),
+        ("time_utc,timezone", ["2025-01-05 10:00,America/Denver"], [10]),
+        ("time,timezone", ["1736071200,America/Denver"], [10]),
+        ("date,timezone", ["2025-01-05,America/Denver"], [0]),
+        ("time,timezone", ["2025-01-05 10:00,"], [10]),
+        ("Time (LST),note", ["2025-01-05 10:00,"], [10]),
+    ],
+)
+def test_a_column_of_zones_applies_to_times_of_day_without_a_zone(heading, rows, hours):
+    text = f"{heading},temperature\n" + "".join(f"{row},{at}.5\n" for at, row in enumerate(rows))
+    assert hours_utc(text) == hours
+
+
+ZONED = "time,timezone,temperature\n2025-01-05 10:00,America/Denver,2\n"
+
+
+def test_a_column_of_zones_applies_to_source_and_to_an_import_and_yields_to_the_option():
+    path, query = written(ZONED), "select time, timezone from source"
+    expected = (("2025-01-05T17:00:00Z", "America/Denver"),)
+    assert job_sql.run_sql(query, [path], TableOptions()).result.table().rows == expected
+    assert [record.t_event for record in stored(path).records if record.kind == "temperature"] == [1736096400]
+    assert hours_utc(ZONED, timezone="UTC") == [10]
+
+
+@pytest.mark.parametrize("row", ["2025-01-05 11:00,Mountain,3", "2025-01-05 11:00,,3"])
+def test_an_unknown_or_missing_zone_stops_the_job(row):
+    with pytest.raises(InputError, match="'timezone' has an empty or unknown zone"):
+        hours_utc(f"{ZONED}{row}\n")
+
+
+@pytest.mark.parametrize("rows", [4, 30_000])
+def test_zero_is_no_event(rows):
+    text = "time,motion\n" + "".join(f"{1748736000 + at / 10},{2 * (at == 1)}\n" for at in range(rows))
+    assert on_every_route(ready_made("motion"), text, "events") == [1]
+    assert on_every_route(ready_made("busiest"), text, "busiest") == [[["t", 1]]]
+
+
+def test_off_is_no_event():
+    states = enumerate(["off", "on", "OFF"])
+    text = "time,kind,value\n" + "".join(f"2025-06-01T0{hour}:00Z,motion,{state}\n" for hour, state in states)
+    assert column(over_files(ready_made("busiest"), written(text)).result, "busiest") == [[["t", 1]]]
+
+
+@pytest.mark.parametrize(
+    ("numbers", "missing", "repeated", "restarts"),
+    [
+        ([*range(1, 41), *range(71, 101), *range(1, 101)], 30, 0, True),
+        ([253, 255, 0, 2], 2, 0, True),
+        ([*range(1, 21), 1, 1, *range(3, 41), 1], 1, 1, True),
+        ([1, 3, 2, 4], 0, 0, False),
+        ([*range(1, 41), 3, 4, 41], 0, 2, False),
+        ([1, *range(3, 41), 2, 41], 0, 0, False),
+    ],
+    ids=["reboot", "wrap", "two reboots", "swapped", "sent again", "late"],
+)
+def test_gaps_counts_between_restarts(numbers, missing, repeated, restarts):
+    text = "device,time,sequence,temperature\n" + "".join(
+        f"a,{1748736000 + at},{n},20\n" for at, n in enumerate(numbers)
+    )
+    source = ready_made("gaps")
+    [counts] = on_every_route(source, text, "numbers")
+    assert (counts["missing"], counts["repeated"]) == (missing, repeated)
+    assert (
+        "counter-restart" in [found.code for found in over_files(source, Path("t.csv")).diagnostics]
+    ) == restarts
+    assert column(run_local(source, [Path("t.csv")], split_bytes=500), "numbers") == [counts]
+
+
+def test_measurements_from_the_influx_shell_do_not_merge():
+    paths = [
+        written(f"name,time,device,value\n{name},170925120{at}000000000,shed,20\n", f"{name}.csv")
+        for at, name in enumerate(["temperature", "humidity"])
+    ]
+    with pytest.raises(Ambiguous, match="shed value has name"):
+        over_files(ready_made("hourly"), *paths)
