@@ -14,6 +14,7 @@ FILES_AS_DEVICES = Rule(
     "files-as-devices", "assumption", "Each file is read as a device, although several may share one."
 )
 DATE_FROM_NAME = Rule("date-from-name", "assumption", "The times have no date, so the file's name gives it.")
+ERROR_CODE = Rule("error-code", "assumption", "An error code such as -9999 is read as no value.")
 REPEATED_HOUR = Rule("repeated-hour", "assumption", "A local time occurs twice when the clocks go back.")
 
 AMBIGUOUS_ZONE = Rule("ambiguous-timezone", "warning", "Some times lack the zone that others have.")
@@ -28,7 +29,7 @@ MALFORMED_ROW = Rule("malformed-row", "warning", "A row is truncated, has a stra
 MIXED_SERIES = Rule("mixed-series", "warning", "One series seems to hold the readings of several sensors.")
 MIXED_UNITS = Rule("mixed-units", "warning", "Values that may differ in unit are used without conversion.")
 SIMILAR_NAMES = Rule("similar-names", "warning", "Two devices or kinds have almost the same name.")
-SENTINEL_VALUE = Rule("sentinel-value", "warning", "An error code such as -999 is counted as a reading.")
+SENTINEL_VALUE = Rule("sentinel-value", "warning", "A number such as 999 may be an error code or a reading.")
 NON_NUMERIC = Rule("non-numeric-values", "warning", "Some values cannot be read as numbers.")
 DUPLICATES = Rule("duplicate-readings", "warning", "Identical readings are counted more than once.")
 CONFLICTS = Rule("conflicting-readings", "warning", "A series has different values at the same time.")

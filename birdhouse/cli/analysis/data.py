@@ -34,7 +34,8 @@ _FLAGS: dict[str, tuple[Any, str, str]] = {
     ),
     "device": (str, "NAME", "The device name, if there is no device column. Default: the file's name."),
     "kind": (str, "NAME", "The kind of reading, if there is no kind column."),
-    "missing": (list[str], "VALUE,...", "Values that mark a missing reading, such as -999,-99.9,ERR."),
+    "missing": (list[str], "VALUE,...", "Values that mark a missing reading, such as -99.9,ERR,co2=999."),
+    "not_missing": (list[str], "NUMBER,...", "Numbers that are no error codes, such as -9999,co2=999."),
     "timezone": (str, "ZONE", "Zone of times without an offset, such as Europe/Berlin. Default: UTC."),
     "time_format": (str, "FORMAT", "s, ms, us, ns, excel, iso, dmy, mdy, ymd, or a strptime pattern."),
     "separator": (str, "CHAR", "The character between cells, or tab."),
@@ -57,12 +58,13 @@ def with_table_options(command: Callable[..., None]) -> Callable[..., None]:
             value = arguments.pop(name, None)
             if value is not None:
                 set_flags[name] = value
-        # `--columns` and `--missing` are repeatable, and each occurrence may be a comma-separated list.
+        # These three are repeatable, and each occurrence may be a comma-separated list.
         set_flags["columns"] = ",".join(set_flags.get("columns", ()))
-        markers: list[str] = []
-        for occurrence in set_flags.get("missing", ()):
-            markers += [marker.strip() for marker in occurrence.split(",")]
-        set_flags["missing"] = tuple(markers)
+        for name in ("missing", "not_missing"):
+            words: list[str] = []
+            for occurrence in set_flags.get(name, ()):
+                words += [word.strip() for word in occurrence.split(",")]
+            set_flags[name] = tuple(words)
         command(**arguments, table=TableOptions(**set_flags))
 
     # Typer reads the options from a function's signature, so the wrapper gets one that has the flags.

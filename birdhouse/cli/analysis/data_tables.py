@@ -17,6 +17,7 @@ from rich.cells import cell_len, set_cell_size
 from gateway.mapreduce.compute.files import records_of_file
 from gateway.mapreduce.inputs.splits import ExpectedInput, FileSplit, Selection, plan_inputs
 from underlay.data.tables.causes import once_per_cause
+from underlay.data.tables.checking.doubtful_codes import about_doubts, unanswered
 from underlay.data.tables.checking.file_devices import about_file_devices
 from underlay.data.tables.checking.successive_files import device_spans
 from underlay.data.tables.columns.views import Wanted, as_rows
@@ -25,6 +26,7 @@ from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.blocks import blocks
 from underlay.data.tables.opening.sheet_paths import with_sheet_name
 from underlay.data.tables.options import TableOptions, flags_of
+from underlay.data.tables.parsing.error_codes import CodeLog
 from underlay.data.tables.parsing.times import FORMATS
 from underlay.data.tables.parsing.undated import with_year_note
 from underlay.data.tables.schema import Schema
@@ -78,6 +80,7 @@ def print_look(
             *_file_diagnostics(files, labels),
             *about_file_devices(files, options, spans),
             *_survey_diagnostics(survey, names),
+            *about_doubts(unanswered(survey.doubts, files.values())),
         ]
     )
     if as_json:
@@ -142,7 +145,7 @@ def _print_json(
             for name, meaning, cell_type in _columns(layout)
         ],
         "schemas": schema_entries,
-        **msgspec.to_builtins(survey),
+        **{key: value for key, value in msgspec.to_builtins(survey).items() if key != "doubts"},
         "warnings": list(map(str, diagnostics)),
         "diagnostics": diagnostics,
     }
@@ -179,12 +182,14 @@ def _survey(splits: Sequence[FileSplit]) -> Survey:
         else:
             reading_splits.append(replace(split, layout=layout))
 
+    code_log = CodeLog()
+
     def reader(chosen: Sequence[FileSplit]) -> Read:
         return lambda on_bad: chain.from_iterable(
-            records_of_file(split, Selection(), on_bad) for split in chosen
+            records_of_file(split, Selection(), on_bad, code_log=code_log) for split in chosen
         )
 
-    return describe(reader(reading_splits), reader(event_splits))
+    return describe(reader(reading_splits), reader(event_splits), code_log.found)
 
 
 def _print_survey(survey: Survey, *, wide: bool, timed: bool) -> None:
@@ -226,6 +231,7 @@ def _settings(layout: Layout) -> TableOptions:
         device=layout.device_name,
         kind=layout.kind_name,
         missing=layout.missing,
+        not_missing=layout.not_missing,
         timezone=layout.timezone,
         time_format=layout.time_format,
         separator=layout.separator.replace("\t", "tab") if is_text else "",

@@ -18,6 +18,7 @@ from gateway.api_client import ApiClient
 from gateway.imports.client.earlier_devices import EarlierDevices
 from gateway.imports.client.repeats import check_repeats
 from gateway.imports.client.sources import Remembered, SourceMemory, catalogue_name, stated_options
+from gateway.imports.client.stored_codes import with_stored_codes
 from gateway.imports.client.uncatalogued import continued_layouts, with_stored_labels
 from gateway.imports.client.unit_clashes import check_losses
 from gateway.mapreduce.aggregates import Count
@@ -94,6 +95,9 @@ class InputFiles:
         self._earlier_devices = EarlierDevices(client, entries) if client else None
         self._renamed: list[Path] = []
         """The files that got their devices from earlier imports."""
+        self._stored_tables = [
+            table for entry in entries if entry.state != "undone" for table in entry.tables
+        ]
         self.continued: list[Path] = []
         """The files that keep the names under which release 0.3.0 stored their readings."""
         self.files: list[InputFile] = []
@@ -173,7 +177,9 @@ class InputFiles:
             text = schema.toml()
             # As a remembered option, the earlier code page would apply to later files in UTF-8 too.
             given = replace(options, encoding=user_options.encoding)
-            self.files += [InputFile(path, tables[path], given, text, layouts[path]) for path in alike]
+            for path in alike:
+                file = InputFile(path, tables[path], given, text, layouts[path])
+                self.files.append(self._with_stored_codes(file))
         self._plan = replace(
             plan,
             paths=(*self._plan.paths, *plan.paths),
@@ -189,6 +195,11 @@ class InputFiles:
             sheets = {path: layout for path, layout in layouts.items() if sheet_of(path)}
             return self._earlier_devices.renamed(sheets, joins=False)
         return self._earlier_devices.renamed(layouts)
+
+    def _with_stored_codes(self, file: InputFile) -> InputFile:
+        assert file.table.layout is not None
+        table = replace(file.table, layout=with_stored_codes(file.table.layout, self._stored_tables))
+        return file._replace(table=table, layout=with_stored_codes(file.layout, self._stored_tables))
 
     def _former_layouts(
         self, layouts: dict[Path, Layout], earlier: Remembered | None, missed: MissedKeys

@@ -25,6 +25,7 @@ from gateway.observations.validation import EVENT_S_MAX, SEQUENCE_MAX, UNNUMBERE
 from gateway.storage.series.block import Floats, Integers
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.parsing.cells import number_of, value_parser
+from underlay.data.tables.parsing.error_codes import possible_codes
 
 _CELL_LETTERS_MAX = 1000
 """With longer cells, a remainder might exceed the size of a payload."""
@@ -77,6 +78,7 @@ class ChunkCells:
             self._check(self.texts(at))
         self._filled: dict[Field, Mask] = {}
         self.values = {field: self._values(field, numbers.get(field.at)) for field in columns}
+        self._leave_codes([field for field in layout.fields if field.at in texts and field not in columns])
         self._is_empty_row: Mask = ~np.any(list(self._filled.values()), axis=0)
 
     def markers(self, field: Field) -> Mask:
@@ -108,6 +110,20 @@ class ChunkCells:
         """Mark rows as unusual if a cell is long, or has a line end that the row reader would change."""
         self.usual &= ~texts.test(lambda cell: "\r" in cell or len(cell) > _CELL_LETTERS_MAX)
 
+    def _leave_codes(self, other_fields: list[Field]) -> None:
+        """Mark rows as unusual if they may have an error code. That depends on the kind and on the store."""
+        codes = possible_codes(self._layout)
+        for values in self.values.values():
+            self.usual &= ~np.isin(values.numbers, codes)
+        are_negative = max(codes, default=-1) < 0
+        for field in other_fields:
+            texts = self.texts(field.at)
+            parse = value_parser(self._layout.keeping_codes(), field)
+            cells = [cell for cell in texts.values if not are_negative or "-" in cell or "−" in cell]
+            coded_cells = {cell for cell in cells if parse(cell) in codes}
+            if coded_cells:
+                self.usual &= ~texts.test(coded_cells.__contains__)
+
     def _values(self, field: Field, fetch_numbers: Callable[[], Values] | None) -> Values:
         if fetch_numbers is None:
             self._filled[field] = self.texts(field.at).test(str.strip)
@@ -125,7 +141,7 @@ class ChunkCells:
         return Values(np.where(is_other, others.numbers, numbers), whole, others.texts)
 
     def _without_missing(self, numbers: Floats) -> Floats:
-        """Replace the numbers that stand for a missing value, such as -9999, by NaN."""
+        """Replace the numbers that stand for a missing value, according to --missing, by NaN."""
         for word in self._layout.missing:
             with suppress(ValueError, OverflowError):
                 marker = number_of(word)
@@ -135,7 +151,7 @@ class ChunkCells:
 
     def _parsed(self, field: Field, texts: Texts) -> Values:
         # Parse each distinct text once. The code -1 selects the final None.
-        values = [*map(value_parser(self._layout, field), texts.values), None]
+        values = [*map(value_parser(self._layout.keeping_codes(), field), texts.values), None]
         self.usual &= np.array(list(map(is_held, values)))[texts.codes]
         representable = [value if is_held(value) else None for value in values]
         return Values.of(representable).take(texts.codes)

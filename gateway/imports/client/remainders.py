@@ -53,7 +53,7 @@ class Remainders:
         self._wrapper = msgspec.msgpack.decode(with_notes(event_payload({}), notes))
         self.device_name = cache(device_name)
         self._kind_name = cache(kind_name)
-        self._parser = cache(lambda column: value_parser(layout, column))
+        self._parser = cache(lambda column: value_parser(layout.keeping_codes(), column))
 
         self._device_columns = [at for at in (layout.device, *layout.tags) if at >= 0]
         self._kind_columns = [layout.kind] if layout.kind >= 0 else []
@@ -199,6 +199,7 @@ def _described(path: Path, layout: Layout, options: TableOptions) -> ImportedTab
             time_format=time_format,
             units={},
             second_pass=(),
+            coded_spans_s={},
             sections=(),
             diagnostics=(),
         ),

@@ -65,6 +65,7 @@ class Remembered:
             columns=earlier.columns,
             shape=earlier.shape,
             missing=schema.missing,
+            not_missing=schema.not_missing,
             time_format=schema.time_format,
         )
         options = carried.updated(given)
@@ -255,7 +256,7 @@ def stated_options(options: TableOptions) -> TableOptions:
         schema = read_schema(options.schema)
         from_schema = TableOptions(device=schema.device, kind=schema.kind, timezone=schema.timezone)
         options = from_schema.updated(options)
-    return replace(options, schema="", missing=())
+    return replace(options, schema="", missing=(), not_missing=())
 
 
 def newest_first(entries: Sequence[ImportEntry]) -> Iterator[Remembered]:

@@ -38,6 +38,7 @@ from underlay.data.meaning import names_a_source
 from underlay.data.tables.columns.event_logs import names_a_detector
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.parsing.cells import EMPTY_CELLS, GAP_FIELD
+from underlay.data.tables.parsing.error_codes import CodeLog
 from underlay.data.tables.parsing.rows import readings
 from underlay.data.tables.schema import stated
 from underlay.errors import InputError
@@ -59,6 +60,7 @@ class TableReader:
         """The unit in which each series is stored, then those that were converted to it."""
         self.converted: set[str] = set()
         self.interval_series: set[tuple[str, str]] = set()
+        self.code_log = CodeLog()
         self._tables: list[ImportedTable] = []
         self._clash = ""
         self._opened = ExitStack()
@@ -114,7 +116,14 @@ class TableReader:
             self._on_bad(f"{table.name} line {line}", reason)
 
         with_gaps = msgspec.structs.replace(layout, gaps=layout.wide)
-        read_rows = partial(readings, with_gaps, make=make, on_bad=on_bad, after_row=remainders.end_row)
+        read_rows = partial(
+            readings,
+            with_gaps,
+            make=make,
+            on_bad=on_bad,
+            after_row=remainders.end_row,
+            code_log=self.code_log,
+        )
         if not has_usual_rows(table, layout):
             return gathered(read_rows(blocks_of(table)))
         conversion = Conversion(

@@ -36,6 +36,7 @@ from gateway.mapreduce.sql.level_check import about_levels
 from gateway.mapreduce.sql.readings import readings_of_export, readings_of_files
 from gateway.mapreduce.sql.series_warnings import relevant_warnings
 from gateway.mapreduce.sql.source import FILE_COLUMN, source_of_files
+from gateway.mapreduce.sql.source_codes import SourceCodes, check_readings
 from gateway.mapreduce.sql.stored_readings import fill_units, show_full_kinds, spell_as_in_query
 from gateway.mapreduce.sql.stored_source import views_of_store
 from gateway.mapreduce.sql.unit_check import may_convert, needed_conversions
@@ -139,13 +140,14 @@ def _run_sql(
         elif needs_readings:
             outcome = _load_readings(database, folder, export, plan, at)
         loaded = outcome.result
+        check_readings(loaded.findings, usage)
         diagnostics = list(outcome.diagnostics)
         if not paths:
             diagnostics = relevant_warnings(database, diagnostics, imported, usage)
         if needs_source and paths:
             names_files = len(paths) > 1 or FILE_COLUMN in usage.names
             diagnostics += source_of_files(
-                database, plan, table, selection, casts or {}, names_files=names_files
+                database, plan, table, selection, casts or {}, SourceCodes(usage), names_files=names_files
             )
             if not needs_readings:
                 diagnostics += dropped_copies(plan.files)

@@ -28,6 +28,7 @@ from gateway.mapreduce.inputs.splits import FileSplit
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.blocks import Block
 from underlay.data.tables.parsing import rows
+from underlay.data.tables.parsing.error_codes import CodeLog
 
 __all__ = ["Piece", "Wanted", "obstacle", "scan"]
 
@@ -165,10 +166,17 @@ def _pieces(
     if unusual or not all(stretch.is_complete for stretch in chunk.stretches):
         are_many = unusual > max(_UNUSUAL_SHARE * len(usual), _UNUSUAL_ROWS)
         reason = "their rows have unusual times or values" if are_many else ""
-        yield Piece(layout, Batch.empty(wanted.fields), _others(chunk, usual, left_out), reason=reason)
+        yield Piece(
+            layout,
+            Batch.empty(wanted.fields),
+            _others(chunk, usual, left_out, wanted.code_log),
+            reason=reason,
+        )
 
 
-def _others(chunk: Chunk, usual: Mask, left_out: OnSkipped) -> Iterator[tuple[int, Record]]:
+def _others(
+    chunk: Chunk, usual: Mask, left_out: OnSkipped, code_log: CodeLog | None
+) -> Iterator[tuple[int, Record]]:
 
     def on_bad(table: Table, line: int, why: str) -> None:
         left_out(f"{table.split.name} line {line}", why)
@@ -182,7 +190,9 @@ def _others(chunk: Chunk, usual: Mask, left_out: OnSkipped) -> Iterator[tuple[in
         taken_lines = lines[taken]
         for block in blocks(~taken):
             remaining, skipped = without_lines(block, taken_lines)
-            for record in rows.readings(table.layout, remaining, row_type, partial(on_bad, table), skipped):
+            for record in rows.readings(
+                table.layout, remaining, row_type, partial(on_bad, table), skipped, code_log=code_log
+            ):
                 yield table.number, aliased(table.layout, record)
 
 

@@ -43,6 +43,7 @@ from gateway.mapreduce.inputs.splits import matcher
 from underlay.data.tables.checking.profile import SENTINELS
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.parsing.cells import BUOY_MARKER, MISSING_WORDS, value_parser
+from underlay.data.tables.parsing.error_codes import codes_of, has_codes_by_kind, possible_codes
 
 DAY_S = 86_400
 DIGITS = {"digit0": 0, "digit1": -1, "digit2": -2, "digit3": -3}
@@ -332,11 +333,24 @@ class GroupQuery:
         # A cell is odd if it is text that does not mean "missing", or if it has bits below the last digit.
         is_missing = f"list_contains({_missing_words(layout, field)}, {cell.text})"
         has_rest = f"{rest} != 0" if self.digits else "false"
-        is_odd = named(f"if({is_text}, not {is_missing}, {has_rest})")
+        is_odd = named(f"if({is_text}, not {is_missing}, {has_rest} or {self._may_be_code(field, value)})")
         # The group is also odd if the sum of one digit could be too large for a double to hold exactly.
         greatest = f"greatest(-min({value}), max({value}), {1 << DIGIT_BITS})"
         figures["is_odd"] = f"(bool_or({is_odd}) or {greatest} >= {WHOLE_LIMIT} / count(*)) is true"
         return figures
+
+    def _may_be_code(self, field: Field, value: str) -> str:
+        """SQL for whether a number may be an error code. `Readings` then decides that, and reports it."""
+        layout = self._layout
+        codes = (
+            possible_codes(layout) if has_codes_by_kind(layout, field) else sorted(codes_of(layout, field))
+        )
+        if not self._seeks_sentinels:  # a sentinel starts the search, and the query is repeated
+            codes = [code for code in codes if code not in SENTINELS]
+        if not codes:
+            return "false"
+        listed = ", ".join(f"'{code!r}'::double" for code in codes)
+        return f"({value} <= '{max(codes)!r}'::double and {value} in ({listed}))"
 
     def _fetch(self) -> Groups:
         query = f"select * exclude ({', '.join(self._keys)}) from chunk_groups"
@@ -457,7 +471,7 @@ def _sentinel_bit(number: str) -> str:
 
 def _missing_words(layout: Layout, field: Field) -> str:
     """SQL for a list of the usual spellings of a missing value."""
-    parse = value_parser(layout, field)
+    parse = value_parser(layout.keeping_codes(), field)
     words = ["", " ", "NaN", BUOY_MARKER, *sorted(MISSING_WORDS), *layout.missing]
     spellings = dict.fromkeys(spelling for word in words for spelling in (word, word.upper(), word.title()))
     missing = [word.replace("'", "''") for word in spellings if word.isprintable() and parse(word) is None]

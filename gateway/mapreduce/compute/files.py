@@ -20,6 +20,7 @@ from gateway.mapreduce.inputs.stored.row_fields import Columns
 from gateway.observations.readings import from_cell
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.opening.blocks import BLOCK_BYTES, Block, blocks, text_blocks
+from underlay.data.tables.parsing.error_codes import CodeLog
 from underlay.data.tables.parsing.rows import readings, sequence_of, units_of
 
 OnSkipped = Callable[[str, str], None]
@@ -35,18 +36,24 @@ def records_of_file(
     *,
     lookups: Lookups | None = None,
     encoding: str = "",
+    code_log: CodeLog | None = None,
 ) -> Iterator[AnyRecord]:
     """Return the selected records of a split. Reading them raises BadFile if the file is malformed.
 
     With `lookups`, a record supplies any column on request. `encoding` is for lines of text.
     """
     return chain.from_iterable(
-        _selected(file, selection, left_out, lookups, encoding) for file in split.files
+        _selected(file, selection, left_out, lookups, encoding, code_log) for file in split.files
     )
 
 
 def _selected(
-    split: FileSplit, selection: Selection, left_out: OnSkipped, lookups: Lookups | None, encoding: str
+    split: FileSplit,
+    selection: Selection,
+    left_out: OnSkipped,
+    lookups: Lookups | None,
+    encoding: str,
+    code_log: CodeLog | None,
 ) -> Iterator[AnyRecord]:
     layout = layout_of(split)
     if layout is None:
@@ -55,7 +62,7 @@ def _selected(
     if layout.native:
         records = (record for _, record in _documents(split, layout, left_out))
     else:
-        records = _rows(split, layout, blocks_of(split), left_out, lookups)
+        records = _rows(split, layout, blocks_of(split), left_out, lookups, code_log)
     if layout.has_payloads and not layout.gaps:
         records = (record for record in records if not is_gap_record(record))
     if layout.kind_aliases or layout.value_aliases:
@@ -146,8 +153,11 @@ def _rows(
     text_blocks: Iterable[Block],
     left_out: OnSkipped,
     lookups: Lookups | None = None,
+    code_log: CodeLog | None = None,
 ) -> Iterator[Record]:
-    complete = Columns(layout, layout, lookups).attached if lookups and not layout.has_payloads else None
+    complete = (
+        Columns(layout, layout, lookups, code_log).attached if lookups and not layout.has_payloads else None
+    )
     if layout.units:
         complete = partial(_with_conversion, layout, {field.name: field for field in layout.fields}, complete)
     return readings(
@@ -156,6 +166,7 @@ def _rows(
         _maker(layout),
         lambda line, why: left_out(f"{split.name} line {line}", why),
         complete=complete,
+        code_log=code_log,
     )
 
 

@@ -19,6 +19,7 @@ from numpy.typing import NDArray
 
 from gateway.mapreduce.columnar.summary import DAY_S
 from gateway.mapreduce.inputs.splits import FileSplit
+from underlay.data.tables.checking.doubtful_codes import Doubt, doubts_by_kind, doubts_in
 from underlay.data.tables.checking.profile import (
     ROW,
     Coded,
@@ -26,11 +27,11 @@ from underlay.data.tables.checking.profile import (
     Indexes,
     Profile,
     hashed,
-    outliers,
     shared_instants,
     text_hashes,
 )
 from underlay.data.tables.checking.successive_files import device_spans
+from underlay.data.tables.parsing.error_codes import FoundCode
 
 ERAS_S = (-inf, -5_364_662_400, 0, 31_536_000, 315_532_800, 4_102_444_800, inf)
 """The boundaries of the eras in which times are counted: the years 1800, 1970, 1971, 1980 and 2100."""
@@ -64,6 +65,10 @@ class Tally(msgspec.Struct):
     """A file with times in each era."""
     missing_times: int = 0
     """The readings of tables whose column of times is empty. They are in no era."""
+    codes: set[FoundCode] = set()
+    """The error codes that were left out, also from kinds that are not selected."""
+    measured: str = ""
+    """The field whose numbers are profiled, if that is not the value."""
 
     def merge(self, other: Tally) -> None:
         self.unselected += other.unselected
@@ -72,6 +77,8 @@ class Tally(msgspec.Struct):
         self.texts += other.texts
         self.missing_times += other.missing_times
         self.files |= other.files
+        self.codes |= other.codes
+        self.measured = other.measured
         self.eras = [count + more for count, more in zip(self.eras, other.eras, strict=True)]
         self.era_files = other.era_files | self.era_files
 
@@ -90,8 +97,8 @@ class Findings(msgspec.Struct):
     files: list[FileSplit]
     tally: Tally
     kinds: list[str]
-    sentinels: list[float]
-    """Numbers such as -999 that stand out among the values of their kind."""
+    doubts: list[Doubt]
+    """The numbers that may be error codes or readings."""
     repeated: int = 0
     """The number of readings that repeat another reading exactly. Events are not compared."""
     repeated_within_files: int = 0
@@ -166,12 +173,7 @@ class InputProfile:
         """
         table = self._profile.table
         kinds = Coded.of([kind for _, kind in self._profile.rows])
-        # For each kind that has a value such as -999, test whether it stands out from the kind's others.
-        kinds_with_sentinels = kinds.codes[table["sentinels"] > 0].tolist()
-        sentinels: set[float] = set()
-        for kind in dict.fromkeys(kinds_with_sentinels):
-            sentinels.update(outliers(table[kinds.codes == kind], kinds.values[kind]))
-        findings = Findings(self._files, self._tally, sorted(kinds.values), sorted(sentinels))
+        findings = Findings(self._files, self._tally, sorted(kinds.values), self._doubts(kinds))
         file_devices = {file.layout.device_name for file in self._files if file.layout}
         devices = (device for device, _ in self._profile.rows)
         spans = zip(devices, table["first_s"].tolist(), table["last_s"].tolist(), strict=True)
@@ -179,6 +181,12 @@ class InputProfile:
         if self.has_suspects:
             self._compare(points, findings)
         return findings
+
+    def _doubts(self, kinds: Coded) -> list[Doubt]:
+        table, measured, codes = self._profile.table, self._tally.measured, self._tally.codes
+        if measured and len(table):
+            return list(doubts_in(table, measured, {code.number for code in codes if code.field == measured}))
+        return doubts_by_kind(table, kinds, codes)
 
     def lacking_points(self, points: Sequence[Path], spans: Sequence[Path]) -> list[int]:
         """Return the splits that must be read again, because a span overlaps other readings of its series.

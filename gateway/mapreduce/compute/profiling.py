@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
+from functools import partial
 from itertools import pairwise
 from math import isfinite
 from typing import Any, BinaryIO
@@ -27,12 +28,13 @@ from gateway.mapreduce.compute.findings import ERAS_S, POINT, SPAN, SplitProfile
 from gateway.mapreduce.compute.requests import MapRequest
 from gateway.mapreduce.compute.scratch import Scratch
 from gateway.mapreduce.data.records import Record
-from gateway.mapreduce.inputs.splits import FileSplit
+from gateway.mapreduce.inputs.splits import FileSplit, Selection, matcher
 from gateway.mapreduce.model.job import Job
 from gateway.mapreduce.model.operators import Field, Grouping
 from gateway.mapreduce.model.query import SEQUENCE, VALUE
 from underlay.data.tables.checking.profile import Coded, Hashes, Profile, hashed, text_hashes
 from underlay.data.tables.layout import Layout
+from underlay.data.tables.parsing.error_codes import CodeLog
 
 RECORDS_MAX = 4096
 """Records are profiled in batches of this size."""
@@ -77,6 +79,7 @@ class Profiler:
         if VALUE not in numeric:
             self._measured = [operand.name for operand in numeric if isinstance(operand, Field)]
         self._takes = job.source.takes()
+        self.code_log = CodeLog(partial(_selects, job.source))
         self._points = points
         self._spans = spans
         self._names = [file.name for file in split.files]
@@ -88,7 +91,7 @@ class Profiler:
         self._numbered = np.array([self._compares_sequences(layout) for layout in layouts])
         self._has_no_times = np.array([layout.has_no_times for layout in layouts], bool)
         self._profile = Profile()
-        self._tally = Tally()
+        self._tally = Tally(measured=next(iter(self._measured), ""))
         self._records: list[Record] = []
         self._files: list[int] = []
         self._era_files: dict[int, int] = {}
@@ -158,6 +161,7 @@ class Profiler:
 
     def finish(self) -> SplitProfile:
         self._flush()
+        self._tally.codes = self.code_log.found
         self._tally.era_files = {era: self._names[file] for era, file in self._era_files.items()}
         return SplitProfile(list(self._profile.rows), self._profile.table.tobytes(), self._tally)
 
@@ -234,6 +238,11 @@ def bits_of(column: Values) -> Hashes:
     hashes_by_code = text_hashes([*column.texts.values, _UNUSUAL])  # the last is for rows without text
     bits[has_no_number] = hashes_by_code[column.texts.codes[has_no_number]]
     return bits
+
+
+def _selects(selection: Selection, device: str, t_event: float) -> bool:
+    takes_device = matcher(selection.device)
+    return selection.since_s <= t_event < selection.until_s and (not takes_device or takes_device(device))
 
 
 def _column(cells: list[Any]) -> Values:

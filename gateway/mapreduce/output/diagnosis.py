@@ -44,6 +44,7 @@ from underlay.data.rules import (
 )
 from underlay.data.tables.ambiguity import Ambiguous, Choice
 from underlay.data.tables.causes import once_per_cause
+from underlay.data.tables.checking.doubtful_codes import about_doubts, unanswered
 from underlay.data.tables.columns.views import Wanted, columns_read
 from underlay.data.tables.detecting.headers import first_rows
 from underlay.data.tables.layout import Layout
@@ -174,7 +175,9 @@ def _about_tables(source: JobSource, tables: Sequence[FileSplit]) -> Iterator[Di
             sample, _ = sample_blocks(table.file, table.layout or layout, shared_by)
             # A value column that is declared as text needs no warning about words.
             value_is_text = layout.value and layout.value.text and not layout.wide
-            for diagnostic in survey(layout, sample).diagnostics:
+            surveyed = survey(layout, sample)
+            diagnostics += about_doubts(unanswered(surveyed.doubts, [layout]))
+            for diagnostic in surveyed.diagnostics:
                 if value_is_text and diagnostic.code == NON_NUMERIC.code:
                     continue
                 diagnostics.append(diagnostic)

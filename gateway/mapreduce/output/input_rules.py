@@ -26,6 +26,7 @@ from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, Job, JobSource
 from gateway.mapreduce.model.joining import NearestJoin
 from gateway.mapreduce.model.operators import Grouping
 from gateway.mapreduce.model.query import event, is_event
+from gateway.mapreduce.output.codes import check_codes
 from gateway.mapreduce.output.copies import about_copies
 from gateway.mapreduce.output.results import iso_time
 from underlay.data.rules import CONFLICTS, NON_NUMERIC
@@ -36,7 +37,6 @@ from underlay.data.tables.detecting.headers import first_rows, has_rows
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.parsing.rows import time_cell
 from underlay.data.tables.parsing.times import PER_SECOND, moment_of
-from underlay.data.tables.survey import about_outliers
 from underlay.diagnostics import Diagnostic
 from underlay.wording import abridged_list, counted
 
@@ -77,8 +77,7 @@ def check_input(
     if tally.texts and source.name == "sql":
         hint = "They are in the column `text`, and `value` is NULL."
         yield NON_NUMERIC(f"{tally.texts:,} of {selected:,} values are text", hint)
-    if findings.sentinels:
-        yield about_outliers(findings.sentinels)
+    yield from check_codes(source, findings)
     yield from _unused_files(job, findings)
     yield from _odd_times(findings)
     if tally.zeros and any(getter in (event, is_event) for getter in getters_of(job.does)):

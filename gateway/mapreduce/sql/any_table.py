@@ -66,5 +66,4 @@ def _layout_without_roles(path: Path, options: TableOptions) -> Layout:
         layout = note_total_rows(path, layout)
     # The types stay open, so that the cells of all files decide them.
     columns = tuple(Field(name, at, numeric=False) for at, name in enumerate(layout.names))
-    missing = tuple(map(str, options.missing))
-    return replace(layout, columns=columns, missing=missing, timezone=options.timezone)
+    return replace(layout.with_missing(options), columns=columns, timezone=options.timezone)

@@ -63,6 +63,11 @@ class CellTable:
             query = f"SELECT DISTINCT {selection} ORDER BY 1"
         return list(dict.fromkeys(text for (text,) in self._database.execute(query).fetchall()))
 
+    def grouped(self, key: str, figures: list[str]) -> list[tuple[Any, ...]]:
+        """Each value of the expression `key`, with the aggregates `figures` of its rows."""
+        query = f"SELECT {key}, {', '.join(figures)} FROM {self._name} GROUP BY 1 ORDER BY 1"
+        return list(self._database.execute(query).fetchall())
+
     def has(self, cell: str, condition: str) -> bool:
         return bool(self.distinct(cell, condition, rows=1))
 

@@ -20,6 +20,7 @@ from msgspec.structs import replace
 from gateway.mapreduce.output.parquet import literal, quoted
 from gateway.mapreduce.sql.cell_table import CellTable, is_present
 from gateway.mapreduce.sql.database import distinct_names
+from gateway.mapreduce.sql.source_codes import SourceCodes
 from gateway.mapreduce.sql.time_columns import CLOCK, DATE_FORMATS, DAY_LETTERS, keeps_clock_text, time_layout
 from underlay.data import rules
 from underlay.data.tables.columns.column_types import type_of
@@ -36,7 +37,11 @@ _PATTERNS = {"BOOLEAN": "(?i)true|false", "TIME": r"([01]?\d|2[0-3]):[0-5]\d(:[0
 
 
 def typed_columns(
-    cells: CellTable, layout: Layout, options: TableOptions, known: dict[int, str] | None = None
+    cells: CellTable,
+    layout: Layout,
+    options: TableOptions,
+    known: dict[int, str] | None = None,
+    codes: SourceCodes | None = None,
 ) -> tuple[list[str], list[Diagnostic]]:
     """Return an SQL expression for each column, named by its heading, and the warnings.
 
@@ -45,9 +50,12 @@ def typed_columns(
     known = known or {}
     names = distinct_names(name or f"column{at + 1}" for at, name in enumerate(layout.names))
     columns = [_Column(cells, layout, options, at, name) for at, name in enumerate(names)]
-    expressions = [
-        f"{known.get(at) or column.typed()} AS {quoted(column.name)}" for at, column in enumerate(columns)
-    ]
+    typed = [known.get(at) or column.typed() for at, column in enumerate(columns)]
+    expressions = []
+    for at, column in enumerate(columns):
+        if codes and column.has_numbers:  # This needs the column of kinds in its final form.
+            typed[at] = codes.without_codes(cells, layout, at, column.name, typed[at])
+        expressions.append(f"{typed[at]} AS {quoted(column.name)}")
     return expressions, [diagnostic for column in columns for diagnostic in column.diagnostics]
 
 
@@ -67,6 +75,7 @@ class _Column:
         self._type = cells.types[at]
         self._is_from_text = layout.container != "parquet"
         self.name = name
+        self.has_numbers = False
         self.diagnostics: list[Diagnostic] = []
 
     def typed(self) -> str:
@@ -131,7 +140,9 @@ class _Column:
             return None
         cells, cell = self._cells, self._cell
         is_plain = self._is_plain(decimal)
-        parse = value_parser(replace(self._layout, decimal=decimal), replace(field, numeric=True))
+        parse = value_parser(
+            replace(self._layout.keeping_codes(), decimal=decimal), replace(field, numeric=True)
+        )
         parsed = {text: parse(text) for text in self._not_plain(decimal)}
         numbers = {text: value for text, value in parsed.items() if isinstance(value, int | float)}
         has_fraction = f"contains({cell}, '{decimal}') AND {is_plain}"
@@ -216,8 +227,9 @@ class _Column:
     def _without_markers(self, number: str) -> str:
         """Wrap a number's SQL so that the markers of missing values become NULL.
 
-        With --missing=-999, the cell `-999.0` is missing too.
+        With --missing=-1, the cell `-1.0` is missing too.
         """
+        self.has_numbers = True
         markers = []
         for word in self._layout.missing:
             with suppress(ValueError):

@@ -38,15 +38,15 @@ def test_look_says_what_was_understood():
     report = json.loads(birdhouse("data look garden.csv --json"))
     assert report["columns"][1] == {"name": "Außen (°C)", "meaning": "kind außen", "type": "number, °C"}
     assert [(series["step_s"], series["gaps"], series["longest_gap_s"]) for series in report["series"]] == [
-        (600, 1, 9600)
+        (600, 1, 10200)
     ]
     assert report["examples"][0].startswith("garden.csv line 8: the time 'Summe'")
     assert [diagnostic["code"] for diagnostic in report["diagnostics"]] == [
         "encoding-guessed",
         "utc-assumed",
-        "sentinel-value",
+        "error-code",
     ]
-    for option in ("--encoding", "--timezone", "--missing=-999"):
+    for option in ("--encoding", "--timezone", "--not-missing=-999"):
         assert option in " ".join(report["warnings"])
 
 
@@ -85,10 +85,10 @@ def test_a_file_that_fails_in_a_task_is_invalid_input():
 
 
 def test_a_job_warns_of_doubtful_cells_far_into_a_file():
-    rows = f"{'a' * 200},temperature,45000,1\n" * 10_000 + "a,Temperature,45001,-999\n"
+    rows = f"{'a' * 200},temperature,45000,1\n" * 10_000 + "a,Temperature,45001,1\na,temperature,45001,-999\n"
     Path("a.csv").write_text("device,kind,t_event,value\n" + rows)
     outcome = job_runs.run(job_runs.source_of("hourly"), "local", [Path("a.csv")])
-    assert "--missing=-999" in text_of(outcome, "sentinel-value")
+    assert "--not-missing=-999" in text_of(outcome, "error-code")
     assert "'Temperature' and 'temperature'" in text_of(outcome, "similar-names")
     assert "--time-format excel" in text_of(outcome, "ambiguous-time")
 

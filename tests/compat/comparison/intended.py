@@ -66,6 +66,12 @@ def _became_a_batch(comparison: Comparison) -> bool:
     return _on_own_topic(comparison) and was_one_list and has_times
 
 
+def _left_out_an_error_code(comparison: Comparison) -> bool:
+    old, new = (set(outcome["warnings"]) for outcome in (comparison.old, comparison.new))
+    is_reported = "error-code" in new or "sentinel-value" in old - new
+    return is_reported and comparison.case.has("value: -9999", "value: -127")
+
+
 _REFUSED = ("result became refusal",)
 _UNPLACED = 'or time = "arrival"'
 _TIMED_ITEMS = ("object: one recent item", "object: two recent items", "object: wrapped times")
@@ -112,4 +118,10 @@ INTENDED: list[Intended] = [
         ),
     ),
     Intended("Tasmota's null marks a failed sensor", ("readings",), _gained_only_gaps_of_tasmota),
+    Intended("An error code is no value", ("readings", "warnings"), _left_out_an_error_code),
+    Intended(
+        "A number that may be an error code is a question",
+        _REFUSED,
+        _refused_with("may be an error code", "value: -9999", "value: -127", "value: 999"),
+    ),
 ]

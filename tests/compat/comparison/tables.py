@@ -336,7 +336,10 @@ FAMILIES = {
         "clock never set": _time_cells(datetime.fromtimestamp(0, UTC), slice(1)),
     },
     "value": {
-        **{text or "empty": _value_cell(text) for text in ("", "NaN", "-", "-9999", "#DIV/0!", "<0.5")},
+        **{
+            text or "empty": _value_cell(text)
+            for text in ("", "NaN", "-", "-9999", "-127", "999", "#DIV/0!", "<0.5")
+        },
         "empty column": _empty_column,
         "units in the cells": _units_in_cells,
     },

@@ -1,5 +1,7 @@
 """Error codes, placeholder rows and loggers' notations give the same readings on every route."""
 
+from contextlib import nullcontext
+
 import pytest
 
 from gateway.imports.client.checking import InputFiles
@@ -9,6 +11,7 @@ from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.output.diagnosis import diagnose
 from tests.gateway.imports.client.pipeline import read_and_sort
+from underlay.data.tables.ambiguity import Ambiguous
 from underlay.data.tables.opening.blocks import blocks
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.parsing.rows import Reading, readings
@@ -92,12 +95,13 @@ def test_placeholders_are_skipped_without_times(tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("kind", "other", "warns"),
+    ("kind", "other", "asks"),
     [("temperature", 19, True), ("temperature", 80, False), ("humidity", 19, False)],
 )
-def test_85_is_suspect_only_among_much_lower_temperatures(path, kind, other, warns):
+def test_85_is_suspect_only_among_much_lower_temperatures(path, kind, other, asks):
     path.write_text(f"time,{kind}\n{AT_S},{other}\n{AT_S + 1},85\n")
-    assert ("--missing=85" in warnings(path, kind)) == warns
+    with pytest.raises(Ambiguous, match="85 in 'temperature'") if asks else nullcontext():
+        assert "85 in" not in warnings(path, kind)
 
 
 def test_a_row_number_is_not_offered_as_the_device(path):

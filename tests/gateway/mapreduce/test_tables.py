@@ -71,8 +71,8 @@ def test_a_bound_is_shown_in_the_zone_of_a_table_in_local_time(tmp_path):
     assert not warnings_of(tmp_path, job, [1], code)
 
 
-def test_the_error_value_of_a_campbell_logger_stands_out(tmp_path):
-    assert "-7999" in warnings_of(tmp_path, "Observations('rain')", [20] * 9 + [-7999], "sentinel-value")
+def test_the_error_value_of_a_campbell_logger_is_no_value(tmp_path):
+    assert "-7999" in warnings_of(tmp_path, "Observations('rain')", [20] * 9 + [-7999], "error-code")
 
 
 def outcome_of(tmp_path, job, text, **options):
@@ -446,9 +446,9 @@ def test_a_filter_on_a_field_that_no_record_has_is_reported(tmp_path):
 def test_one_odd_value_anywhere_in_a_large_file_is_reported(tmp_path):
     odd = {70_001: "-999", 70_003: "ERR"}
     text = "time,temperature\n" + "".join(f"{1717322400 + n},{odd.get(n, 20.5)}\n" for n in range(120_000))
-    assert "--missing=-999" in text_of(outcome_of(tmp_path, "hourly", text), "sentinel-value")
+    assert "--not-missing=-999" in text_of(outcome_of(tmp_path, "hourly", text), "error-code")
     outcome = job_sql.run_sql("select avg(value) from readings", [tmp_path / "t.csv"], TableOptions())
-    assert "1 of 120,000 values are text" in text_of(outcome, "non-numeric-values")
+    assert "1 of 119,999 values are text" in text_of(outcome, "non-numeric-values")
 
 
 @pytest.mark.parametrize(("step", "warns"), [("last[0] = record.value", True), ("last.get(0)", False)])

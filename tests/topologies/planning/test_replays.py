@@ -12,8 +12,8 @@ from underlay.errors import InputError
 GARDEN = "Ort;Time;Wärme (°C);Soil\nshed;1717200600;2,5;-999\nshed;1717200000;1,5;30\ncam2;1717200000;7;40\n"
 
 
-def built(folder, keys=""):
-    (folder / "garden.csv").write_text(GARDEN)
+def built(folder, keys="", text=GARDEN):
+    (folder / "garden.csv").write_text(text)
     spec = parse_spec(
         f'[[sensor]]\nfile = "garden.csv"\nperiod_s = 1\ndevices = "cam[12]"\ncolumns.device = "Ort"\n{keys}'
     )
@@ -39,13 +39,25 @@ def test_every_kind_is_replayed_in_the_order_of_time_and_repeats(tmp_path):
         (t_s, {"value": value, "unit": "°C"}) for t_s, value in values.items()
     ]
     assert replays["cam2", "soil"][0] == (0, 40)
-    (sentinel,) = (note for note in experiment.replays[0].diagnostics if note.code == "sentinel-value")
-    assert sentinel.file == "garden.csv"
-    assert "table.missing = [-999]" in sentinel.hint
+    assert [value for _, value in replays["cam1", "soil"]] == [30, 30, 30]
+    (note,) = (note for note in experiment.replays[0].diagnostics if note.code == "error-code")
+    assert note.file == "garden.csv"
+    assert "table.not_missing = [-999]" in note.hint
+
+
+def test_a_doubtful_number_stops_the_replay_of_its_kind(tmp_path):
+    text = GARDEN.replace("-999", "999")
+    with pytest.raises(InputError, match=r'table.missing = \["soil=999"\] or table.not_missing'):
+        built(tmp_path, text=text)
+    assert built(tmp_path, 'kind = "wärme"', text).sources["cam1"]
+    (sensor,) = built(tmp_path, 'kind = "soil"\ntable.not_missing = ["soil=999"]', text).sources["cam1"]
+    assert [value for _, value in replayed(sensor)] == [30, 999, 30]
 
 
 def test_a_kind_is_chosen_and_missing_values_are_skipped(tmp_path):
-    (sensor,) = built(tmp_path, 'kind = "soil"\ntable.missing = [-999]').sources["cam1"]
+    (sensor,) = built(tmp_path, 'kind = "soil"\ntable.missing = [-1]', GARDEN.replace("-999", "-1")).sources[
+        "cam1"
+    ]
     assert [value for _, value in replayed(sensor)] == [30, 30, 30]
 
 

@@ -17,6 +17,8 @@ from topologies.spec.model import SensorSettings
 from topologies.spec.validation.sensor_rules import plain_name
 from underlay.data.meaning import STATES
 from underlay.data.rules import DATA_SKIPPED
+from underlay.data.tables.ambiguity import Ambiguous
+from underlay.data.tables.checking.doubtful_codes import code_question, unanswered
 from underlay.data.tables.options import TableOptions, as_spec_keys
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError, unknown
@@ -143,12 +145,16 @@ def _replay(recording: Recording, file: str) -> Replay:
     has_value_column = layout.value and layout.value.name == "value"
     if has_payloads and not has_value_column:
         raise InputError("has encoded payloads, not values", hint="name the column of values with --columns")
-    contents = describe(table.readings)
+    contents = describe(table.readings, codes=table.code_log.found)
     if not contents.series:
         hint = f"states are {', '.join(STATES)}; `birdhouse data look` shows how it is read"
         raise InputError("has no numbers or states to replay", hint=hint)
     selected = _selected(contents, wanted)
     unasked = _unasked_states(selected, table.states, recording.options)
+    replayed_kinds = {one_series.kind for _, one_series in selected}
+    doubts = unanswered((doubt for doubt in contents.doubts if doubt.name in replayed_kinds), [layout])
+    if doubts:
+        raise Ambiguous(*code_question(doubts, layout))
     series: dict[str, list[RecordedSeries]] = {}
     lengths = []
     for kind, one_series in selected:

@@ -12,6 +12,7 @@ import msgspec
 
 from underlay.data.tables.ambiguity import Question
 from underlay.data.tables.copies import Copies
+from underlay.data.tables.options import TableOptions
 from underlay.diagnostics import Diagnostic, Rule
 
 Container = Literal["text", "json", "jsonl", "workbook", "parquet"]
@@ -151,6 +152,24 @@ class Layout(msgspec.Struct, frozen=True, omit_defaults=True):
     """
     has_no_times: bool = False
     """Whether the time is missing in every row. It is set only for a job that does not read times."""
+    drops_codes: bool = False
+    """Whether error codes are no values (`error_codes`). They are values in imports before 0.11.0."""
+    not_missing: tuple[str, ...] = ()
+    coded_spans_s: dict[str, tuple[tuple[float, float], ...]] = {}
+    """By device, the inclusive spans of time whose rows keep their error codes, as the store has them."""
+
+    def with_missing(self, options: TableOptions) -> Layout:
+        """A copy that knows which cells are no values."""
+        return msgspec.structs.replace(
+            self,
+            missing=tuple(map(str, options.missing)),
+            not_missing=tuple(map(str, options.not_missing)),
+            drops_codes=not self.has_payloads,
+        )
+
+    def keeping_codes(self) -> Layout:
+        """A copy whose readers take error codes for numbers."""
+        return msgspec.structs.replace(self, drops_codes=False)
 
     def noting(self, *found: Diagnostic, replacing: Rule | None = None) -> Layout:
         """A copy with further diagnostics, and without the earlier ones of the rule `replacing`."""

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.parsing import times
+from underlay.data.tables.parsing.error_codes import stated_numbers
 from underlay.errors import InputError
 
 
@@ -24,6 +25,11 @@ def checked(options: TableOptions) -> TableOptions:
         raise InputError(
             f"must be one of {', '.join(times.FORMATS)}, or a pattern with %", key="--time-format"
         )
+    for word in options.not_missing:
+        if not stated_numbers((str(word).rpartition("=")[2],), ()):
+            raise InputError(
+                f"{word!r} is not a number", key="--not-missing", hint="such as -9999 or co2=999"
+            )
     times.table_zone(options.timezone)  # raises InputError for an unknown zone
     try:
         # Unlike `codecs.lookup`, this also refuses codecs that are not for text, such as `hex`.

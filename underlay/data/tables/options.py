@@ -41,7 +41,9 @@ class TableOptions(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
     kind: str = ""
     """The kind of a table without such a column."""
     missing: tuple[str | float, ...] = ()
-    """Values that mean "no reading", such as -999."""
+    """Values that mean "no reading", such as `ERR` or -1. `co2=999` applies to one kind or column."""
+    not_missing: tuple[str | float, ...] = ()
+    """Numbers that are readings although they look like error codes, such as -9999 or `co2=999`."""
     timezone: str = ""
     """The zone of times without an offset, such as `Europe/Berlin`. The default is UTC."""
     time_format: str = ""
@@ -97,7 +99,7 @@ def flags_of(options: TableOptions) -> Iterator[str]:
             yield f"--{name.replace('_', '-')}"
             if name == "columns":
                 yield ",".join(f"{role}={column}" for role, column in options.column_map().items())
-            elif name == "missing":
+            elif name in ("missing", "not_missing"):
                 yield ",".join(map(str, value))
             else:
                 yield str(value)
@@ -115,6 +117,10 @@ def as_spec_keys(text: str) -> str:
         key = flag["name"].replace("-", "_")
         return f"`table.{key}`"
 
+    def table_list(flag: re.Match[str]) -> str:
+        words = [f'"{word}"' if "=" in word else word for word in flag["words"].split(",")]
+        return f"table.{flag['name'].replace('-', '_')} = [{', '.join(words)}]"
+
     text = re.sub(r"--(columns|kind)", r"`\1`", text)
-    text = re.sub(r"--missing=(\S+)", r"table.missing = [\1]", text)
+    text = re.sub(r"--(?P<name>(not-)?missing)(=| (?=\S+=))(?P<words>\S+)", table_list, text)
     return re.sub(r"--(?P<name>[a-z][a-z-]+)", table_key, text)

@@ -18,6 +18,7 @@ from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.opening.blocks import blocks
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.parsing.cells import is_marker, value_parser
+from underlay.data.tables.parsing.error_codes import CodeLog
 from underlay.data.tables.parsing.rows import Reading, readings
 from underlay.data.tables.selection import layouts_for, recorded_layout
 from underlay.errors import InputError
@@ -30,6 +31,7 @@ class ReplayedTable:
 
     Attributes:
         states: the device and kind of each series of states. It is complete once `readings` has ended.
+        code_log: the error codes that `readings` has left out.
     """
 
     def __init__(self, path: Path, options: TableOptions, kind: str, column: int | None = None) -> None:
@@ -39,6 +41,7 @@ class ReplayedTable:
         if column is not None:
             self.layout = _with_only_column(self.layout, column, kind)
         self.states: set[tuple[str, str]] = set()
+        self.code_log = CodeLog()
 
     @property
     def has_times(self) -> bool:
@@ -86,7 +89,9 @@ class ReplayedTable:
 
     def _readings_as_written(self, on_bad: Callable[[str, str], None]) -> Iterator[Reading]:
         found = blocks(self._path, self.layout)
-        rows = readings(self.layout, found, Reading, lambda line, why: on_bad(f"line {line}", why))
+        rows = readings(
+            self.layout, found, Reading, lambda line, why: on_bad(f"line {line}", why), code_log=self.code_log
+        )
         if self.has_times:
             return rows
         return (row._replace(t_event=float(number)) for number, row in enumerate(rows))

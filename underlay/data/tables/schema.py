@@ -92,6 +92,7 @@ class Schema(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     skip_short_rows: bool = False
     decimal: str = ""
     missing: tuple[str | int | float, ...] = ()
+    not_missing: tuple[str | int | float, ...] = ()
     time_format: str = ""
     early_times: bool = False
     """Whether Unix times may lie before April 1970, as they do if they count from a logger's start."""

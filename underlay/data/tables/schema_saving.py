@@ -87,6 +87,7 @@ def for_later_files(schema: Schema) -> Schema:
         shape=schema.shape,
         header_line=header_line,
         missing=schema.missing,
+        not_missing=schema.not_missing,
         time_format=time_format,
         timezone=schema.timezone,
         device=schema.device,

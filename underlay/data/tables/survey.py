@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from array import array
 from collections import Counter, defaultdict
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import suppress
 from itertools import islice
 from math import inf
@@ -17,11 +17,11 @@ import msgspec
 import numpy as np
 
 from underlay.data import rules
+from underlay.data.tables.checking.doubtful_codes import Doubt, doubts_by_kind
 from underlay.data.tables.checking.profile import (
     Coded,
     Floats,
     Profile,
-    outliers,
     sentinels_in,
     shared_instants,
 )
@@ -29,6 +29,7 @@ from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.blocks import BLOCK_BYTES, Block, blocks
 from underlay.data.tables.opening.per_file import reads_file
 from underlay.data.tables.parsing.cells import QUANTITY
+from underlay.data.tables.parsing.error_codes import FoundCode, about_codes
 from underlay.data.tables.parsing.rows import Reading, aligned_cells, readings, time_cell
 from underlay.data.tables.parsing.times import PER_SECOND, moment_of
 from underlay.diagnostics import Diagnostic
@@ -102,6 +103,8 @@ class Survey(msgspec.Struct, frozen=True):
     """The first rows that are left out, with the reasons."""
     diagnostics: list[Diagnostic]
     events: Events | None = None
+    doubts: list[Doubt] = []
+    """The numbers that may be error codes or readings."""
 
     def duplicates(self) -> Iterator[Diagnostic]:
         """Warn about readings that have the same time as another one of their series."""
@@ -126,8 +129,11 @@ def survey(layout: Layout, found: Iterable[Block]) -> Survey:
     return describe(read)
 
 
-def describe(read: Read, read_events: Read = lambda _: ()) -> Survey:
-    """Describe readings and events. It needs 16 bytes of memory for each reading."""
+def describe(read: Read, read_events: Read = lambda _: (), codes: Collection[FoundCode] = ()) -> Survey:
+    """Describe readings and events. It needs 16 bytes of memory for each reading.
+
+    `codes` has the error codes that the readers have left out, once they have ended.
+    """
     # Each series' array has times and values in turn.
     points: dict[tuple[str, str], array[float]] = defaultdict(lambda: array("d"))
     counts: Counter[str] = Counter()
@@ -168,8 +174,9 @@ def describe(read: Read, read_events: Read = lambda _: ()) -> Survey:
         texts=counts["texts"],
         left_out=counts["left out"],
         examples=examples,
-        diagnostics=warnings,
+        diagnostics=[*warnings, *about_codes(codes)],
         events=events,
+        doubts=doubts_by_kind(profile.table, Coded.of([kind for _, kind in profile.rows]), codes),
     )
 
 
@@ -244,13 +251,7 @@ def _events(records: Iterable[Any]) -> Events | None:
 
 
 def _warnings(profile: Profile, text: str) -> Iterator[Diagnostic]:
-    """Warn about error codes, non-numeric values and similar names. `text` is a non-numeric value, or ""."""
-    error_codes: set[float] = set()
-    for (_, kind), row in zip(profile.rows, profile.table, strict=True):
-        if row["sentinels"]:
-            error_codes.update(outliers(row, kind))
-    if error_codes:
-        yield about_outliers(sorted(error_codes))
+    """Warn about non-numeric values and similar names. `text` is a non-numeric value, or ""."""
     if QUANTITY.fullmatch(text):
         yield rules.NON_NUMERIC(f"values such as {text!r:.40} are not read, because their column mixes units")
     elif text and profile.rows:
@@ -265,12 +266,6 @@ def _warnings(profile: Profile, text: str) -> Iterator[Diagnostic]:
             if other != name:
                 yield rules.SIMILAR_NAMES(f"{other!r} and {name!r} count as different names")
                 break
-
-
-def about_outliers(odd: Iterable[float]) -> Diagnostic:
-    listed = ",".join(map(str, odd))
-    hint = f"Use --missing={listed} to skip it."
-    return rules.SENTINEL_VALUE(f"{listed} looks like an error code but counts as a reading", hint)
 
 
 def about_duplicates(count: int) -> Diagnostic:

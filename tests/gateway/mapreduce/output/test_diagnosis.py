@@ -23,13 +23,16 @@ def hourly(path, header, rows, **parameters):
 
 @pytest.mark.parametrize("parameter", ["value", "kind"])
 @pytest.mark.parametrize(
-    ("column", "codes"), [("wind", ["sentinel-value"]), ("light", ["mixed-series"]), ("co2", [])]
+    ("column", "codes"), [("wind", ["error-code"]), ("light", ["mixed-series"]), ("co2", [])]
 )
 def test_a_job_reports_only_on_the_column_that_it_reads(path, parameter, column, codes):
     rows = [f"{T + n},{n or -999},{n % 2 * 400 + n},{500 + n},{n % 2}" for n in range(30)]
     outcome = hourly(path, "time,wind,light,co2,occupancy", rows, **{parameter: column})
     assert f"value from {column!r};" in outcome.columns
-    assert [entry.code for entry in outcome.diagnostics if entry.severity == "warning"] == codes
+    reported = [
+        entry for entry in outcome.diagnostics if entry.severity == "warning" or entry.code == "error-code"
+    ]
+    assert [entry.code for entry in reported] == codes
 
 
 def test_names_that_separate_most_rows_are_proposed_without_measurements(path):

@@ -5,4 +5,5 @@
 - Which files or sheets are one device? `dated_files` and `sheet_devices`, using `time_spans`.
 - Could a column name the devices that are named after files? `file_devices`.
 - Are rows damaged? `cut_rows`. Are units mixed? `units`.
+- Is a number an error code or a reading? `doubtful_codes`.
 """

@@ -16,6 +16,8 @@ import numpy as np
 from numpy.typing import NDArray
 from xxhash import xxh3_64_intdigest
 
+from underlay.data.tables.parsing.error_codes import GENERAL_CODES
+
 _LOW = (-99999, -32768, -9999, -7999, -6999, -999.9, -999, -200, -127, -99.9, -99)
 _RESET_CELSIUS = 85
 """What a DS18B20 reports after power-on, according to its data sheet. It is also a possible reading."""
@@ -36,6 +38,7 @@ SENTINELS = (
     _RESET_CELSIUS,
     -888.888,
     -888.88,
+    *(code for code in GENERAL_CODES if code not in _LOW),
 )
 """Numbers that loggers commonly write for "no reading"."""
 _SURE_SENTINEL_MAX = -127

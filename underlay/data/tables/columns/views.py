@@ -358,15 +358,19 @@ def columns_called(name: str, headings: list[str]) -> list[int]:
     candidates = places_of(name, headings)
     # The stem alone may leave out a label such as `(inside)`.
     by_stem = [at for at in candidates if _fits(heading_of(name), heading_of(headings[at]))]
-    if by_stem:
+    if len(by_stem) == 1:
         return by_stem
     kind, unit = kind_and_unit(name)
     key = key_of(plain_letters(kind))
-    return [
+    by_kind = [
         at
         for at, column in enumerate(map(kind_and_unit, headings))
         if key and key == key_of(plain_letters(column[0])) and _fits((kind, unit), column)
     ]
+    if not by_stem:
+        return by_kind
+    # Of several, the one without a label is meant: `Sun [W/m^2]` and not `Sun (Accumulated) [kWh/m^2]`.
+    return [at for at in by_stem if at in by_kind] or by_stem
 
 
 def _fits(name: tuple[str, str], column: tuple[str, str]) -> bool:

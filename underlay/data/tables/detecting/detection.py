@@ -80,7 +80,7 @@ def sniff(path: Path, options: TableOptions) -> Layout:
         files = grouped([path], options)[0]
         (layout,) = _detected(files, options, partial=None, recognises=False)
         layout = search(path, layout, options)[0]
-        return with_second_pass(path, layout)
+        return with_second_pass(path, layout).keeping_codes()
 
 
 def renamed(layout: Layout, path: Path, options: TableOptions) -> Layout:

@@ -173,8 +173,7 @@ def with_notations(
         layout = layout.noting(_about_year(own.short_dates[0], form))
 
     zone = own.zone
-    missing = tuple(map(str, options.missing))
-    layout = replace(layout, missing=missing, time_format=form, timezone=zone)
+    layout = replace(layout.with_missing(options), time_format=form, timezone=zone)
     if options.timezone and times.table_zone(options.timezone) != times.table_zone(zone):
         problem = f"the times are read in {zone}, as their heading says, not in {options.timezone}"
         layout = layout.noting(rules.OPTION_IGNORED(problem))

@@ -93,6 +93,7 @@ def schema_of(path: Path, layout: Layout, options: TableOptions) -> Schema:
         skip_short_rows=layout.strict_width,
         decimal=layout.decimal,
         missing=layout.missing,
+        not_missing=layout.not_missing,
         time_format=time_format,
         early_times=is_unix and not layout.time_range_s,
         timezone=timezone,
@@ -158,7 +159,7 @@ def check_cells(path: Path, layout: Layout, rows: list[list[str]]) -> None:
 def _check_numbers(layout: Layout, field: Field, rows: list[list[str]]) -> None:
     """Raise InputError if a numeric column has another unit, or mostly text."""
     heading = layout.names[field.at]
-    parse = value_parser(layout, field)
+    parse = value_parser(layout.keeping_codes(), field)
     parsed_cells = (parse(row[field.at]) for row in rows)
     values = [value for value in parsed_cells if value is not None]
     words = [value for value in values if isinstance(value, str) and value != heading]
@@ -222,12 +223,11 @@ def _with_options(schema: Schema, path: Path, layout: Layout, options: TableOpti
         device_name=device,
         kind_name=kind,
         decimal=options.decimal,
-        missing=tuple(map(str, options.missing)),
         time_format=format_for_file(options.time_format or "s", path.name, time_columns=len(layout.time)),
         timezone=zone_of_times(path, layout, options) or "UTC",
         time_range_s=time_range_s,
         strict_width=schema.skip_short_rows,
-    )
+    ).with_missing(options)
 
 
 def _below_checked_units(path: Path, layout: Layout) -> Layout:

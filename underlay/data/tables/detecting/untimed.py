@@ -41,7 +41,7 @@ def untimed_layout(path: Path, options: TableOptions) -> Layout:
                 skip_rules = skip_rules_of(matched(schema, layout.names, rows))
                 layout = with_skipped_rows(path, replace(layout, skip_rules=skip_rules))
                 break
-        layout = replace(layout, decimal=decimal, missing=tuple(map(str, options.missing)))
+        layout = replace(layout.with_missing(options), decimal=decimal)
         return note_total_rows(path, layout)
 
 

@@ -10,7 +10,7 @@ import csv
 import re
 from bisect import bisect_right
 from collections.abc import Callable, Collection, Container, Iterable, Iterator
-from functools import lru_cache
+from functools import lru_cache, partial
 from itertools import chain, islice
 from math import inf
 from typing import Any, NamedTuple, TypeVar
@@ -19,13 +19,18 @@ from underlay.data.meaning import convert, unit_name
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.opening.blocks import BROKEN_LINE, Block
 from underlay.data.tables.parsing.cells import EMPTY_CELLS, GAP_FIELDS, name_of, number_of, value_parser
+from underlay.data.tables.parsing.error_codes import CodeLog
 from underlay.data.tables.parsing.missing_times import NO_TIME, is_data_without_time, lacks_time
 from underlay.data.tables.parsing.times import FORMATS, RepeatedTime, time_parser
 
 T = TypeVar("T")
 OnBadRow = Callable[[int, str], None]
 """Called with the line and the reason for each row that is left out."""
+_Parsers = list[tuple[str, int, Callable[[str], Any]]]
+"""The name, column and cell parser of each field."""
 DASHES = "-–— "
+_KINDS_MAX = 4096
+"""The parsers of so many kinds are kept."""
 _UNDECODED = re.compile("[\udc80-\udcff]")
 
 # A gateway's export has whole photographs in cells, and the default limit is 128 KiB.
@@ -93,12 +98,14 @@ def readings(
     after_row: Callable[[list[str], str, int, float], Iterable[T]] | None = None,
     before_row: Callable[[int], None] | None = None,
     complete: Callable[[T, list[str]], T] | None = None,
+    code_log: CodeLog | None = None,
 ) -> Iterator[T]:
     """Yield `make(...)` for each reading. It takes the fields of `Reading` and may raise ValueError.
 
     The lines in `skipped` are passed over. `after_row` takes a good row's cells, device, sequence and time.
     What it returns follows the row's readings. `before_row` takes the line of each row that is not skipped.
     `complete` takes each reading with the cells of its row, and its result is yielded instead.
+    `code_log` gets the error codes that are left out.
     """
     # The loop runs for every row, so its steps are inline, and it reads the layout from local variables.
     width = len(layout.names)
@@ -110,8 +117,12 @@ def readings(
     time_at = min(layout.time, default=0)
     has_one_time_column = len(layout.time) == 1
     time_of = _time_parser_of(layout)
-    parsers = _value_parsers_of(layout)
-    named_parsers = _parsers_of(layout.named, layout)
+    row_log = CodeLog()
+    row_codes = row_log.found
+    parsers_of = lru_cache(_KINDS_MAX)(partial(_row_parsers, layout, row_log))
+    parsers, named_parsers = parsers_of("", False)
+    coded_spans_s = layout.coded_spans_s
+    parsers_vary = layout.drops_codes and (kind_at >= 0 or bool(coded_spans_s))
     device = layout.device_name
     kind = layout.kind_name
     device_has_parts = bool(layout.tags or layout.device_prefix)
@@ -167,6 +178,11 @@ def readings(
                 except ValueError:
                     if "t_gen" not in layout.unread:
                         raise
+            if kind_at >= 0 and not wide:
+                kind = checked_name(cells[kind_at])
+            if parsers_vary:
+                keeps_codes = bool(coded_spans_s) and _is_in(coded_spans_s.get(device, ()), t_event)
+                parsers, named_parsers = parsers_of(kind, keeps_codes)
             named: dict[str, Any] = {}
             if named_parsers:
                 named = {field: parse(cells[at]) for field, at, parse in named_parsers}
@@ -195,8 +211,6 @@ def readings(
                     yield complete(reading, cells) if complete else reading
             else:
                 # The whole row is one reading.
-                if kind_at >= 0:
-                    kind = checked_name(cells[kind_at])
                 fields = {}
                 for field, at, parse in parsers:
                     fields[field] = parse(cells[at])
@@ -207,7 +221,12 @@ def readings(
                 yield complete(reading, cells) if complete else reading
             if after_row:
                 yield from after_row(cells, device, sequence, t_event)
+            if row_codes:
+                if code_log and code_log.selects(device, t_event):
+                    code_log.found |= row_codes
+                row_codes.clear()
         except ValueError as error:
+            row_codes.clear()
             _report_unless_filler(line, cells, error, layout, on_bad)
 
 
@@ -313,17 +332,24 @@ def _convert_fields(
             _, values[field.name] = units_of(kind, layout.value, cells, layout)
 
 
-def _parsers_of(fields: Iterable[Field], layout: Layout) -> list[tuple[str, int, Callable[[str], Any]]]:
-    """The name, column and cell parser of each field."""
-    return [(field.name, field.at, value_parser(layout, field)) for field in fields]
+def _row_parsers(
+    layout: Layout, code_log: CodeLog | None, kind: str, keeps_codes: bool
+) -> tuple[_Parsers, _Parsers]:
+    """The parsers of the fields with the payload, which stays text, and those of the named fields."""
+    if keeps_codes:
+        layout = layout.keeping_codes()
 
+    def parsers_of(fields: Iterable[Field]) -> _Parsers:
+        return [(field.name, field.at, value_parser(layout, field, kind, code_log)) for field in fields]
 
-def _value_parsers_of(layout: Layout) -> list[tuple[str, int, Callable[[str], Any]]]:
-    """The parsers of the fields, and of the payload, which stays text."""
-    parsers = _parsers_of(layout.fields, layout)
+    parsers = parsers_of(layout.fields)
     if layout.payload >= 0:
         parsers.append(("payload", layout.payload, str))
-    return parsers
+    return parsers, parsers_of(layout.named)
+
+
+def _is_in(spans_s: Iterable[tuple[float, float]], time_s: float) -> bool:
+    return any(first_s <= time_s <= last_s for first_s, last_s in spans_s)
 
 
 def _time_parser_of(layout: Layout) -> Callable[[str], float]:
