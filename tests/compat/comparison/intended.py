@@ -37,8 +37,10 @@ def _values(outcome: dict) -> list:
 
 def _is_without_value(comparison: Comparison) -> bool:
     """Whether each object is stored with a null `value`, and otherwise as before."""
+    if not _on_own_topic(comparison):
+        return False
     new = _values(comparison.new)
-    if not _on_own_topic(comparison) or not all(isinstance(fields, dict) for fields in new):
+    if not all(isinstance(fields, dict) for fields in new):
         return False
     if comparison.old["type"] == "refusal":
         return "no field is clearly" in comparison.old["text"] and all(
@@ -61,9 +63,11 @@ def _is_form_without_its_kind(comparison: Comparison) -> bool:
 
 
 def _became_a_batch(comparison: Comparison) -> bool:
+    if not _on_own_topic(comparison):
+        return False
     was_one_list = [type(value) for value in _values(comparison.old)] == [list]
     has_times = not any(reading.endswith('"arrival"]') for reading in comparison.new["readings"])
-    return _on_own_topic(comparison) and was_one_list and has_times
+    return was_one_list and has_times
 
 
 def _left_out_an_error_code(comparison: Comparison) -> bool:
