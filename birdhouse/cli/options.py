@@ -65,6 +65,14 @@ DilationOption = Annotated[
 ]
 SeedOption = Annotated[int | None, typer.Option(metavar="N", min=0, help="Override the spec's seed.")]
 OutOption = Annotated[Path | None, typer.Option(help="New folder for the results. Default: runs/<name>-<n>.")]
+BadRowsOption = Annotated[
+    str | None,
+    typer.Option(
+        metavar="N",
+        help="Refuse the input if it has more bad rows: a number, or a share such as 5%. "
+        "Default: 1% of the lines, and at least 100.",
+    ),
+]
 JsonOption = Annotated[bool, typer.Option("--json", help="Print the result as JSON.")]
 PcapOption = Annotated[
     bool,

@@ -69,6 +69,10 @@ class Facts(msgspec.Struct, frozen=True, omit_defaults=True):
     """What time-weighted columns met, by `Incident.what`."""
     rows_without_time: int = 0
     """Skipped by a job that does not read times. They are bad records, but never fail the job."""
+    bad_rows: int = 0
+    """The bad records that count towards the limit of bad rows (`bad_rows_limit`)."""
+    lines: int = 0
+    """The lines of tables that were read, including those that the job does not select."""
 
     @classmethod
     def merged(cls, of_tasks: Iterable[Facts | None]) -> Facts:
@@ -80,6 +84,8 @@ class Facts(msgspec.Struct, frozen=True, omit_defaults=True):
                 incidents[what] = incidents.get(what, Tally()) + tally
         return cls(
             rows_without_time=sum(part.rows_without_time for part in parts),
+            bad_rows=sum(part.bad_rows for part in parts),
+            lines=sum(part.lines for part in parts),
             incidents=dict(sorted(incidents.items())),
             units=UnitReport.merged([part.units for part in parts if part.units]),
             suspect_series=sum_counters(*(part.suspect_series for part in parts)),

@@ -22,8 +22,10 @@ def encoding_of(data: bytes) -> str:
     >>> encoding_of("Köln".encode("latin-1")), encoding_of("Köln".encode())
     ('cp1252', 'utf-8')
     """
-    if data.isascii() and b"\0" not in data:
+    unpadded = data.rstrip(b"\0")
+    if unpadded.isascii() and b"\0" not in unpadded:
         return "utf-8"  # most files, which need not wait for the import
+    data = data[: len(unpadded) + -len(unpadded) % 4]  # the last character may end in NUL bytes
     import chardet
 
     line = _NON_ASCII_LINE.search(data)

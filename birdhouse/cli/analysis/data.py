@@ -30,7 +30,8 @@ _FLAGS: dict[str, tuple[Any, str, str]] = {
         "NAME=COLUMN,...",
         "Which column is device, kind, t_event, value or sequence: device=entity_id,value=state. "
         "With one column per kind: temperature=T,humidity=RH. "
-        "Join columns with t_event=Date+Time or device=site+id.",
+        "Join columns with t_event=Date+Time or device=site+id. "
+        "t_event=none says that the table has no times.",
     ),
     "device": (str, "NAME", "The device name, if there is no device column. Default: the file's name."),
     "kind": (str, "NAME", "The kind of reading, if there is no kind column."),

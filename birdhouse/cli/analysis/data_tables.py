@@ -25,7 +25,7 @@ from underlay.data.tables.detecting.headers import header_line_of
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.blocks import blocks
 from underlay.data.tables.opening.sheet_paths import with_sheet_name
-from underlay.data.tables.options import TableOptions, flags_of
+from underlay.data.tables.options import TableOptions, flags_of, states_no_times
 from underlay.data.tables.parsing.error_codes import CodeLog
 from underlay.data.tables.parsing.times import FORMATS
 from underlay.data.tables.parsing.undated import with_year_note
@@ -54,7 +54,8 @@ def print_look(
 
     `inputs` are the user's `names`, with an export in place of a run's folder.
     """
-    expected = ExpectedInput(options, records=True, wanted=Wanted(time=bool(schema_file)))
+    needs_time = bool(schema_file) and not states_no_times(options)
+    expected = ExpectedInput(options, records=True, wanted=Wanted(time=needs_time))
     plan = plan_inputs(inputs, expected)
     files = {split.file: split.layout for split in plan.files if split.layout}
     if not files:

@@ -15,7 +15,7 @@ from birdhouse.cli.analysis.data import with_table_options
 from birdhouse.cli.analysis.several_inputs import SeveralInputs
 from birdhouse.cli.diagnostics import with_diagnostics
 from birdhouse.cli.group import Commands
-from birdhouse.cli.options import EXECUTION, OUTPUT, JsonOption
+from birdhouse.cli.options import EXECUTION, OUTPUT, BadRowsOption, JsonOption
 from birdhouse.cli.startup import loading
 from birdhouse.cli.tokens import (
     DEFAULT_URL,
@@ -156,6 +156,7 @@ def run(
     plot_unit: PlotUnitOption = "",
     rows: RowsOption = 40,
     truth: TruthOption = False,
+    bad_rows_max: BadRowsOption = None,
     *,
     table: TableOptions,
 ) -> None:
@@ -169,12 +170,13 @@ def run(
         from birdhouse.cli.analysis.other_percentiles import check_percentile
         from birdhouse.job_progress import showing_stages
         from gateway.mapreduce.api import job_outputs, job_runs
+        from gateway.mapreduce.data.bad_rows_limit import BAD_ROWS_PARAMETER
         from gateway.mapreduce.loading.job_input import expected_input
         from underlay.data.tables.opening.locations import input_files
 
     job_outputs.check_output(out, form.value, [Path(job)])  # before the job's code runs
     job_plots.check_plot(plot, plot_column, plot_unit)
-    parameters = _parameters(settings, since=since, until=until)
+    parameters = _parameters(settings, since=since, until=until, **{BAD_ROWS_PARAMETER: bad_rows_max})
     if job == "percentiles":
         places = [*(("input", path) for path in inputs or []), ("dir", directory), ("at", at)]
         flags = [f"--{flag}={place}" for flag, place in places if place]
@@ -255,6 +257,7 @@ def sql(
     plot_unit: PlotUnitOption = "",
     rows: RowsOption = 40,
     truth: TruthOption = False,
+    bad_rows_max: BadRowsOption = None,
     *,
     table: TableOptions,
 ) -> None:
@@ -270,6 +273,7 @@ def sql(
         from birdhouse.cli.analysis.job_tables import output, save_plot
         from birdhouse.job_progress import showing_stages
         from gateway.mapreduce.api import job_outputs, job_sql
+        from gateway.mapreduce.data.bad_rows_limit import BAD_ROWS_PARAMETER
         from underlay.data.tables.opening.locations import input_files
 
     names = inputs or []
@@ -289,7 +293,7 @@ def sql(
             since=since,
             until=until,
             at=api,
-            parameters={**_parameters(settings)},
+            parameters={**_parameters(settings, **{BAD_ROWS_PARAMETER: bad_rows_max})},
         )
         with showing_stages():
             if runs is not None:

@@ -16,7 +16,7 @@ import typer
 from birdhouse.cli.analysis.data import with_table_options
 from birdhouse.cli.diagnostics import print_json_result, print_notes, with_diagnostics
 from birdhouse.cli.group import Commands
-from birdhouse.cli.options import JsonOption
+from birdhouse.cli.options import BadRowsOption, JsonOption
 from birdhouse.cli.startup import loading
 from birdhouse.cli.tokens import AtOption, CaOption, DirOption, TokenFileOption, TokenOption, api_client
 from underlay.data.tables.options import TableOptions
@@ -91,9 +91,7 @@ def import_(
         str, typer.Option(metavar="NAME", help="Remember all options under this name, or use them again.")
     ] = "",
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Read and check, but store nothing.")] = False,
-    bad_rows_max: Annotated[
-        int, typer.Option(metavar="N", min=0, help="Store nothing if there are more bad rows.")
-    ] = 100,
+    bad_rows_max: BadRowsOption = None,
     keep_conflicts: Annotated[
         bool, typer.Option("--keep-conflicts", help="Accept a series with several values at one instant.")
     ] = False,

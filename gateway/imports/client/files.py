@@ -25,7 +25,7 @@ from gateway.imports.client.sources import catalogue_name, stated_options
 from gateway.imports.client.tables import TableReader
 from gateway.imports.client.units import check_units
 from gateway.imports.client.upload import begin, read_history, upload
-from gateway.mapreduce.model.job import BAD_RECORDS_MAX
+from gateway.mapreduce.data.bad_rows_limit import BadRowsLimit
 from gateway.storage.import_records.catalogue import ImportDescription, ImportedSource, ImportEntry
 from gateway.storage.import_records.tables import REMAINDER_KIND
 from underlay.data.tables.checking.series_tags import read_unused_tags
@@ -55,7 +55,7 @@ def import_files(
     ca: str | Path | None = None,
     table: TableOptions | None = None,
     source: str = "",
-    bad_rows_max: int = BAD_RECORDS_MAX,
+    bad_rows_max: int | str | None = None,
     keep_conflicts: bool = False,
     replace: bool = False,
     allow_deletions: bool = False,
@@ -72,7 +72,8 @@ def import_files(
         at, token, ca: instead of the folder, a gateway's URL, the admin token and the CA certificate.
         table: how to read the tables.
         source: a name under which the store remembers all of `table`. Default: recognise the headings.
-        bad_rows_max: refuse the files if they have more bad rows.
+        bad_rows_max: refuse the files if they have more bad rows: a number, or a share such as `"5%"`.
+            Default: 1% of the lines, and at least 100.
         keep_conflicts: accept a series with several values at one instant.
         replace: delete the stored values that differ from the files' at the same instant.
         allow_deletions: import even if retention then deletes readings to stay within a `keep_bytes`.
@@ -104,7 +105,7 @@ def run_import(
     *,
     table: TableOptions,
     source: str,
-    bad_rows_max: int,
+    bad_rows_max: int | str | None,
     keep_conflicts: bool,
     replace: bool,
     allow_deletions: bool,
@@ -115,6 +116,7 @@ def run_import(
     """See `import_files`. Only a dry run may lack a client. `announce` is as in `upload.begin`."""
     if replace and keep_conflicts:
         raise InputError("cannot be combined with --keep-conflicts", key="--replace", hint="omit one of them")
+    limit = BadRowsLimit.parse(bad_rows_max)
     entries: list[ImportEntry] = []
     try:
         if client:
@@ -130,7 +132,7 @@ def run_import(
     try:
         with tempfile.TemporaryDirectory(prefix="birdhouse-import-") as folder:
             readings = SortedReadings(Path(folder))
-            with closing(TableReader(bad_rows_max)) as reader:
+            with closing(TableReader(limit)) as reader:
                 result, series = _read(inputs, reader, readings, on_progress)
             on_progress(Progress("checking", 0, result.readings))
             codes = about_codes(reader.code_log.found)

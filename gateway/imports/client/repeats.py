@@ -35,8 +35,9 @@ from gateway.storage.import_records.catalogue import ImportEntry
 from underlay.data.tables.ambiguity import Ambiguous, Choice
 from underlay.data.tables.copies import EACH_FILE
 from underlay.data.tables.layout import Layout
-from underlay.data.tables.opening.blocks import blocks
+from underlay.data.tables.opening.blocks import BLOCK_BYTES, blocks
 from underlay.data.tables.opening.containers import packing_of, unpacked
+from underlay.data.tables.opening.lines import whole_lines
 from underlay.data.tables.options import TableOptions, flags_of
 from underlay.data.tables.parsing.cells import name_of
 from underlay.data.tables.parsing.named_zones import named_zone
@@ -136,7 +137,8 @@ def _in_other_code_pages(path: Path, layout: Layout, imports: Sequence[Remembere
 
 def _is_same_text(path: Path, first: str, second: str) -> bool:
     with unpacked(path, packing_of(path)) as file:
-        return all(line.decode(first, "replace") == line.decode(second, "replace") for line in file)
+        pieces = whole_lines(iter(lambda: file.read(BLOCK_BYTES), b""))
+        return all(text.decode(first, "replace") == text.decode(second, "replace") for text, _ in pieces)
 
 
 def _possible_names(

@@ -23,7 +23,8 @@ from gateway.imports.client.remainders import Remainders
 from gateway.imports.client.results import BadRow
 from gateway.imports.client.units import with_unit
 from gateway.imports.client.usual_rows import Conversion, has_usual_rows, read_by_column
-from gateway.mapreduce.compute.files import blocks_of, records_of_file
+from gateway.mapreduce.compute.files import blocks_of, line_count, records_of_file
+from gateway.mapreduce.data.bad_rows_limit import BadRowsLimit
 from gateway.mapreduce.data.records import Record, Row
 from gateway.mapreduce.inputs.intervals import marked_series
 from gateway.mapreduce.inputs.splits import FileSplit, Selection
@@ -51,8 +52,9 @@ _encode = msgspec.msgpack.Encoder().encode
 class TableReader:
     """Reads the tables of one import, and collects their bad rows."""
 
-    def __init__(self, bad_rows_max: int) -> None:
-        self._bad_rows_max = bad_rows_max
+    def __init__(self, limit: BadRowsLimit) -> None:
+        self._limit = limit
+        self._files: list[FileSplit] = []
         self._stored_names = cache(lambda device, kind: (device_name(device), kind_name(kind)))
         self.series: dict[tuple[str, str], tuple[str, str]] = {}
         """The files' spelling of each stored device and kind."""
@@ -77,6 +79,7 @@ class TableReader:
         layout = file.table.layout
         if layout is None:  # an empty export
             return iter(())
+        self._files.append(table)
         if layout.has_payloads:
             self.interval_series.update(marked_series(table.file, layout))
             with_gaps = msgspec.structs.replace(layout, gaps=True)
@@ -139,7 +142,9 @@ class TableReader:
         """Raise InputError if too many rows were bad, or all, or if two series would become one."""
         if self._clash:
             raise InputError(self._clash, hint="rename one of them")
-        tolerated = self._bad_rows_max if good_readings else 0
+        tolerated = self._limit.rows if good_readings else 0
+        if good_readings and self.bad_row_count > tolerated:
+            tolerated = self._limit.allowed(line_count(self._files))
         if self.bad_row_count > tolerated:
             bad_rows = counted(self.bad_row_count, "bad row")
             hint = ""

@@ -16,6 +16,7 @@ from gateway import rules
 from gateway.api_client import ApiClient, ApiError
 from gateway.mapreduce.api.job_runs import Outcome, gateway, outcome_of, run
 from gateway.mapreduce.columnar.scan import obstacle
+from gateway.mapreduce.data.bad_rows_limit import BAD_ROWS_PARAMETER, BadRowsLimit
 from gateway.mapreduce.data.errors import JobFailed
 from gateway.mapreduce.duplicates.planning import mark_copies
 from gateway.mapreduce.inputs.bounds import narrowed
@@ -91,9 +92,13 @@ def _run_sql(
     parameters: dict[str, Plain] | None,
 ) -> Outcome:
     for name in parameters or ():
-        if name != UNIT_RULE_PARAMETER:
-            raise InputError(f"SQL takes no parameters except {UNIT_RULE_PARAMETER}", key=name)
-    rule = unit_rule(parameters or {})
+        if name not in (UNIT_RULE_PARAMETER, BAD_ROWS_PARAMETER):
+            raise InputError(
+                f"SQL takes no parameters except {UNIT_RULE_PARAMETER} and {BAD_ROWS_PARAMETER}", key=name
+            )
+    parameters = parameters or {}
+    rule = unit_rule(parameters)
+    limit = BadRowsLimit.of(parameters)
     table = embedded(table)
     try:
         zone_of(table.timezone)
@@ -115,6 +120,9 @@ def _run_sql(
         )
     export = export_source(selection, remainders=needs_source and bool(imported), file_units=file_units)
     export = with_table(export, table)
+    if BAD_ROWS_PARAMETER in parameters:
+        stated_limit = {BAD_ROWS_PARAMETER: parameters[BAD_ROWS_PARAMETER]}
+        export = replace(export, parameters=export.parameters | stated_limit)
     if rule == "keep" or (not rule and may_convert(query)):
         export = _with_units(export, units)
     if needs_readings:
@@ -147,7 +155,14 @@ def _run_sql(
         if needs_source and paths:
             names_files = len(paths) > 1 or FILE_COLUMN in usage.names
             diagnostics += source_of_files(
-                database, plan, table, selection, casts or {}, SourceCodes(usage), names_files=names_files
+                database,
+                plan,
+                table,
+                selection,
+                casts or {},
+                SourceCodes(usage),
+                names_files=names_files,
+                limit=limit,
             )
             if not needs_readings:
                 diagnostics += dropped_copies(plan.files)

@@ -56,6 +56,8 @@ class Stretch(NamedTuple):
     """Whether DuckDB gets all rows of the stretch."""
     blocks: Callable[[Mask], Iterable[Block]]
     """Returns text for the row reader, with at least the marked rows and those that DuckDB does not get."""
+    line_count: int
+    """All its lines, including those that DuckDB does not get."""
 
 
 class Chunk(NamedTuple):
@@ -116,9 +118,10 @@ def text_chunks(
             for table, block in chain([first], table_blocks):
                 text, lines, is_complete = _as_regular(block, table.layout, separator)
                 file.write(text)
-                stretches.append(Stretch(table, lines, is_complete, partial(_whole_block, block)))
-                rows += len(lines)
                 _, block_data = block
+                line_count = count_lines(block_data)
+                stretches.append(Stretch(table, lines, is_complete, partial(_whole_block, block), line_count))
+                rows += len(lines)
                 size_bytes += len(block_data)
                 if rows >= rows_max() or size_bytes >= bytes_max:
                     break
@@ -144,7 +147,8 @@ def parquet_chunks(database: Any, table: Table, rows_max: Callable[[], int]) -> 
             rows = all_rows._replace(span=unread_span[: rows_max()])
             unread_span = unread_span[len(rows.span) :]
             lines = np.arange(rows.span.start + 1, rows.span.stop + 1)
-            stretch = Stretch(table, lines, is_complete=True, blocks=partial(_parquet_text, table, rows))
+            text = partial(_parquet_text, table, rows)
+            stretch = Stretch(table, lines, is_complete=True, blocks=text, line_count=len(lines))
             yield Chunk(rows.table(), [stretch])
 
 

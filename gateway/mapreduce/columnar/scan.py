@@ -84,6 +84,8 @@ def scan(
     left_out: OnSkipped,
     budget_bytes: int,
     summarizer: Summarizer | None = None,
+    *,
+    on_lines: Callable[[int], None] = lambda _: None,
 ) -> Iterator[Piece]:
     """Read splits that have no `obstacle`. Raises BadFile.
 
@@ -104,6 +106,7 @@ def scan(
         return min(rows_max, max(_USUAL_ROWS, _ROWS_PER_DEVICE * devices))
 
     for chunk in _chunks(database, splits, wanted, budget_bytes, chunk_rows):
+        on_lines(sum(stretch.line_count for stretch in chunk.stretches))
         for piece in _pieces(database, chunk, wanted, left_out, summarizer):
             columns = [piece.batch.device, *(summary.device for summary in piece.summaries)]
             devices = max(devices, *(len(column.values) for column in columns))
@@ -181,7 +184,7 @@ def _others(
     def on_bad(table: Table, line: int, why: str) -> None:
         left_out(f"{table.split.name} line {line}", why)
 
-    for table, lines, is_complete, blocks in chunk.stretches:
+    for table, lines, is_complete, blocks, _ in chunk.stretches:
         # Cut this stretch's part off the mask. `taken` marks the rows that DuckDB has handled.
         taken, usual = np.split(usual, [len(lines)])
         if is_complete and taken.all():

@@ -19,12 +19,22 @@ from gateway.mapreduce.inputs.stored.lookups import Lookups
 from gateway.mapreduce.inputs.stored.row_fields import Columns
 from gateway.observations.readings import from_cell
 from underlay.data.tables.layout import Field, Layout
-from underlay.data.tables.opening.blocks import BLOCK_BYTES, Block, blocks, text_blocks
+from underlay.data.tables.opening.blocks import (
+    BLOCK_BYTES,
+    Block,
+    blocks,
+    count_lines,
+    counting_lines,
+    text_blocks,
+)
+from underlay.data.tables.opening.lines import LONG_LINE, TOO_LONG
 from underlay.data.tables.parsing.error_codes import CodeLog
 from underlay.data.tables.parsing.rows import readings, sequence_of, units_of
 
 OnSkipped = Callable[[str, str], None]
 """Called with the location and the reason for each skipped row."""
+OnLines = Callable[[int], None]
+"""Called with the number of lines in each part of a table that is read."""
 SEQUENCE_FIELD = "\0sequence"
 """If the sequence numbers are read as this field, `Record.sequence` tells the line of a row."""
 
@@ -37,13 +47,14 @@ def records_of_file(
     lookups: Lookups | None = None,
     encoding: str = "",
     code_log: CodeLog | None = None,
+    on_lines: OnLines = lambda _: None,
 ) -> Iterator[AnyRecord]:
     """Return the selected records of a split. Reading them raises BadFile if the file is malformed.
 
     With `lookups`, a record supplies any column on request. `encoding` is for lines of text.
     """
     return chain.from_iterable(
-        _selected(file, selection, left_out, lookups, encoding, code_log) for file in split.files
+        _selected(file, selection, left_out, lookups, encoding, code_log, on_lines) for file in split.files
     )
 
 
@@ -54,15 +65,18 @@ def _selected(
     lookups: Lookups | None,
     encoding: str,
     code_log: CodeLog | None,
+    on_lines: OnLines,
 ) -> Iterator[AnyRecord]:
     layout = layout_of(split)
     if layout is None:
-        return lines_of(split.file, split.name, *_extent(split), encoding)
+        return lines_of(split.file, split.name, *_extent(split), encoding, left_out)
     records: Iterator[Record]
     if layout.native:
-        records = (record for _, record in _documents(split, layout, left_out))
+        records = (record for _, record in _documents(split, layout, left_out, on_lines))
     else:
-        records = _rows(split, layout, blocks_of(split), left_out, lookups, code_log)
+        records = _rows(
+            split, layout, counting_lines(blocks_of(split), on_lines), left_out, lookups, code_log
+        )
     if layout.has_payloads and not layout.gaps:
         records = (record for record in records if not is_gap_record(record))
     if layout.kind_aliases or layout.value_aliases:
@@ -92,6 +106,11 @@ def blocks_of(split: FileSplit, size_bytes: int = BLOCK_BYTES) -> Iterator[Block
         yield from blocks(split.file, layout, *_extent(split), size_bytes)
 
 
+def line_count(splits: Iterable[FileSplit]) -> int:
+    """Count the lines of tables below their headers. Raises BadFile."""
+    return sum(count_lines(data) for split in splits for _, data in blocks_of(split))
+
+
 def records_of_block(split: FileSplit, line: int, data: bytes, left_out: OnSkipped) -> Iterator[Record]:
     """Return all records in some rows from `blocks_of`."""
     layout = layout_of(split)
@@ -104,7 +123,7 @@ def records_by_line(split: FileSplit) -> Iterator[tuple[int, Record]]:
     layout = split.layout
     assert layout is not None
     if layout.native:
-        return _documents(split, layout, lambda where, why: None)
+        return _documents(split, layout, lambda where, why: None, lambda _: None)
     make_record = _maker(layout)
     is_numbered = layout.sequence >= 0
 
@@ -143,7 +162,10 @@ def _next_line_start(file: BinaryIO, offset: int) -> int:
     if offset == 0:
         return 0
     file.seek(offset - 1)
-    file.readline()
+    while chunk := file.read(BLOCK_BYTES):
+        line_end = chunk.find(b"\n")
+        if line_end >= 0:
+            return file.tell() - len(chunk) + line_end + 1
     return file.tell()
 
 
@@ -211,12 +233,17 @@ def _with_payload(
     return record
 
 
-def _documents(split: FileSplit, layout: Layout, left_out: OnSkipped) -> Iterator[tuple[int, Record]]:
+def _documents(
+    split: FileSplit, layout: Layout, left_out: OnSkipped, on_lines: OnLines
+) -> Iterator[tuple[int, Record]]:
     decode = msgspec.json.Decoder(_Document).decode
     with as_bad_file():
-        for first, data in text_blocks(split.file, layout, *_extent(split)):
+        for first, data in counting_lines(text_blocks(split.file, layout, *_extent(split)), on_lines):
             for number, line in enumerate(data.split(b"\n"), first):
                 if not line.strip() or (layout.copies and layout.copies.has(number)):
+                    continue
+                if line == LONG_LINE:
+                    left_out(f"{split.name} line {number}", f"it is {TOO_LONG}")
                     continue
                 try:
                     record = decode(line).record()

@@ -6,16 +6,20 @@ reports the records that failed. The next attempt gets them as `suspects`. It tr
 first, and leaves it out if it fails again. A record that kills the process cannot be reported; the progress
 file names it. After the second death it is not tried again (`skip`).
 
+The input's own bad rows (see `bad_rows_limit`) need no second attempt. A task only counts them, because their
+limit is a share of the whole input.
+
 Source: OSDI 2004, §4.6 (skipping bad records).
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, MutableSequence, Sequence
+from collections.abc import Container, Iterable, Iterator, MutableSequence, Sequence
 from contextlib import AbstractContextManager, contextmanager, suppress
 from itertools import chain
 from math import inf
+from sys import maxsize
 from typing import Any, cast
 
 import msgspec
@@ -44,6 +48,7 @@ from gateway.mapreduce.compute.requests import SAMPLES_MAX, BadRecord, Mapped, M
 from gateway.mapreduce.compute.scratch import NO_RECORD, Scratch
 from gateway.mapreduce.compute.stored_series import StoredSeries
 from gateway.mapreduce.compute.unit_watch import UnitWatch
+from gateway.mapreduce.data.bad_rows_limit import BAD_ROWS_PARAMETER
 from gateway.mapreduce.data.counters import Counters
 from gateway.mapreduce.data.errors import JobFailed, describe_error
 from gateway.mapreduce.data.keys import BadKey
@@ -82,6 +87,10 @@ class _TooManyBadRecords(Exception):
     """The task exceeded the job's `bad_records_max`."""
 
 
+class _BadValue(Exception):
+    """A built-in aggregate has refused a value, and other aggregates may already have taken its record."""
+
+
 class MapAttempt:
     """One attempt at a map task."""
 
@@ -117,6 +126,11 @@ class MapAttempt:
                 self._rows = RowView(tables, wanted, self._view, self._lookups)
         counts_once = order.job.parameters.get(SAME_INSTANT_PARAMETER) == "once"
         self._drops_stored_copies = counts_once and isinstance(order.given, str)
+        self._has_row_limit = job.bad_records_max is None or BAD_ROWS_PARAMETER in order.job.parameters
+        """Whether bad rows have their own limit. Otherwise they count towards `bad_records_max`."""
+        is_built_in = isinstance(job.does, Grouping) and not job_obstacle(job.does)
+        self._skips_bad_values = self._has_row_limit and is_built_in
+        self._suspects: Container[int] = order.suspects
         self._scratch = scratch
         self._progress = progress
         self._budget_bytes = budget_of(order, job)
@@ -139,8 +153,21 @@ class MapAttempt:
         self._rows_without_time = 0
         """Rows that are left out, but do not count towards `bad_records_max`."""
         self._examples_without_time: list[BadRecord] = []
+        self._bad_rows = 0
+        self._bad_row_examples: list[BadRecord] = []
+        self._unread_rows = 0
+        """The bad rows that `_records` does not include."""
+        self._lines = 0
 
     def run(self) -> Mapped:
+        try:
+            return self._run()
+        except _BadValue:
+            careful = MapAttempt(self._order, self._job, self._scratch, self._progress)
+            careful._suspects = range(maxsize)  # every record gets a trial
+            return careful._run()
+
+    def _run(self) -> Mapped:
         # `given` is either a split of files, or the name of a scratch file with stored readings.
         split = self._order.given
         files = split.files if isinstance(split, FileSplit) else ()
@@ -277,7 +304,15 @@ class MapAttempt:
         summarizer = None
         if takes_summaries(grouping):
             summarizer = Summarizer(database, wanted, grouping.windows)
-        for piece in scan(database, [split], wanted, self._on_skipped, self._budget_bytes, summarizer):
+        for piece in scan(
+            database,
+            [split],
+            wanted,
+            self._on_skipped,
+            self._budget_bytes,
+            summarizer,
+            on_lines=self._on_lines,
+        ):
             for summary in piece.summaries:
                 self._take_summary(summary, grouping, profiler)
             unusual = self._noting_files(piece.others, split.files)
@@ -318,7 +353,8 @@ class MapAttempt:
         except (ValueError, TypeError, OverflowError) as error:
             counters.discard()
             place = place_of(record, self._file)
-            self._leave_out(place, describe_error(error, self._order.job.file, "mapper", place))
+            leave_out = self._skip_row if isinstance(error, Unsuitable) else self._leave_out
+            leave_out(place, describe_error(error, self._order.job.file, "mapper", place))
             return
         collector.take(record)
         counters.keep()
@@ -337,7 +373,7 @@ class MapAttempt:
         # Rows that were left out at once are not counted as records yet.
         self._records += sum(1 for bad in self._bad if bad.index == _NO_INDEX)
         failed = len(self._failing) + len(self._bad)
-        if failed > self._job.bad_records_max:
+        if failed > self._job.failed_records_max:
             return self._fatal_outcome(failed)
         if self._failing:
             return Mapped(
@@ -351,11 +387,11 @@ class MapAttempt:
         return Mapped(
             self._order.output,
             sizes=self._output.finish(collector.drain()),
-            records=self._records + self._rows_without_time,
+            records=self._records + self._unread_rows + self._rows_without_time,
             watermark_s=self._watermark_s,
             counters=counters.totals,
-            bad=(*self._bad, *self._examples_without_time)[:SAMPLES_MAX],
-            bad_count=len(self._bad),
+            bad=(*self._bad, *self._bad_row_examples, *self._examples_without_time)[:SAMPLES_MAX],
+            bad_count=len(self._bad) + self._bad_rows,
             facts=self._facts(counters).or_none(),
         )
 
@@ -385,6 +421,8 @@ class MapAttempt:
             misuses=counters.misuses | self._globals.misuses(),
             headings=self._job.imported.headings,
             rows_without_time=self._rows_without_time,
+            bad_rows=self._bad_rows,
+            lines=self._lines,
         )
         return with_format_facts(facts, split, self._job, self._wanted, self._view, self._scratch)
 
@@ -396,7 +434,8 @@ class MapAttempt:
         take = collector.take
         keep_counts = counters.keep
         pending_counts = counters.now
-        is_retry = bool(order.skip or order.suspects)
+        suspects = self._suspects
+        is_retry = bool(order.skip or suspects)
         watermark_s = -inf
         index = -1
         for index, record in enumerate(records):
@@ -409,7 +448,7 @@ class MapAttempt:
                 )
                 continue
             try:
-                if is_retry and index in order.suspects:
+                if is_retry and index in suspects:
                     self._operator.collector().take(record)  # a trial that cannot corrupt the shared states
                     counters.discard()
                 take(record)
@@ -440,15 +479,31 @@ class MapAttempt:
     def _on_skipped(self, where: str, why: str) -> None:
         error = f"{where}: {why}"
         if why != NO_TIME:
-            self._leave_out(where, error)
+            self._skip_row(where, error)
             return
         self._rows_without_time += 1
         if len(self._examples_without_time) < SAMPLES_MAX:
             self._examples_without_time.append(BadRecord(_NO_INDEX, where, error))
 
+    def _on_lines(self, count: int) -> None:
+        self._lines += count
+
+    def _skip_row(self, place: str, error: str) -> None:
+        """Leave out a bad row that is not counted as a record."""
+        if self._has_row_limit:
+            self._unread_rows += 1
+            self._count_bad_row(place, error)
+        else:
+            self._leave_out(place, error)
+
+    def _count_bad_row(self, place: str, error: str) -> None:
+        self._bad_rows += 1
+        if len(self._bad_row_examples) < SAMPLES_MAX:
+            self._bad_row_examples.append(BadRecord(_NO_INDEX, place, error))
+
     def _leave_out(self, record: str, error: str) -> None:
         self._bad.append(BadRecord(_NO_INDEX, record, error))
-        if len(self._bad) > self._job.bad_records_max:
+        if len(self._bad) > self._job.failed_records_max:
             self._records = self._progress[0] + 1
             raise _TooManyBadRecords
 
@@ -462,11 +517,15 @@ class MapAttempt:
             raise cause
         place = place_of(record, self._file)
         bad = BadRecord(index, place, describe_error(cause, source.file, "mapper", place))
-        if index in self._order.suspects:
+        if self._skips_bad_values and isinstance(cause, Unsuitable):
+            if index not in self._suspects:
+                raise _BadValue
+            self._count_bad_row(place, bad.error)
+        elif index in self._order.suspects:
             self._bad.append(bad)
         else:
             self._failing.append(bad)
-        if len(self._failing) + len(self._bad) > self._job.bad_records_max:
+        if len(self._failing) + len(self._bad) > self._job.failed_records_max:
             self._records = index + 1
             raise _TooManyBadRecords
 
@@ -517,6 +576,7 @@ class MapAttempt:
             lookups=self._lookups if self._may_read_fields else None,
             encoding=self._job.table.encoding,
             code_log=profiler.code_log if profiler else None,
+            on_lines=self._on_lines,
         )
         if profiler:
             records = profiler.selected(records, number)

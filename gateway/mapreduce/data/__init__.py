@@ -3,4 +3,5 @@
 - What does a mapper get? `records`, or a `line` of text.
 - How are its pairs encoded and sorted? `keys` and `sorted_runs`.
 - How does a job count, and how does it fail? `counters` and `errors`.
+- How many bad rows may its input have? `bad_rows_limit`.
 """

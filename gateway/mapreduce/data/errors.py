@@ -49,16 +49,14 @@ def describe_error(error: BaseException, file: str, where: str = "", record: str
     return description
 
 
-def bad_records_problem(job: str, bad: int, bad_max: int, sample: str, *, no_output: bool) -> str:
-    """Return an error if the bad records fail the job, else an empty string.
+def too_many_failures(job: str, failed_max: int, example: str) -> str:
+    """The error for more failed records than the job allows. `example` is one record's error."""
+    return f"job {job}: more than {failed_max} records fail: {example}"
 
-    `sample` is one record's error. `no_output` means that all map tasks finished without emitting anything.
-    """
-    if bad > bad_max:
-        return f"job {job}: more than {bad_max} records fail: {sample}"
-    if bad and no_output:
-        return f"job {job}: {sample} ({bad} records fail, and no other gives any output)"
-    return ""
+
+def only_failures(job: str, failed: int, example: str) -> str:
+    """The error if some records are bad, and all map tasks finished without emitting anything."""
+    return f"job {job}: {example} ({failed} records fail, and no other gives any output)"
 
 
 def _hint(error: BaseException, where: str) -> str:

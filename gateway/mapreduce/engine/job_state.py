@@ -12,9 +12,9 @@ from typing import Any
 
 import msgspec
 
+from gateway.mapreduce.compute.bad_records import MapTally, refusal_of
 from gateway.mapreduce.compute.tasks import SAMPLES_MAX, BadRecord
 from gateway.mapreduce.data.counters import sum_counters
-from gateway.mapreduce.data.errors import bad_records_problem
 from gateway.mapreduce.engine.map_review import MapReview
 from gateway.mapreduce.engine.messages import (
     Attempt,
@@ -250,27 +250,20 @@ class JobRun:
 
     def too_many_bad(self, failed: Failed | None = None) -> str:
         """Return an error if bad records, including those of `failed`, fail the job."""
-        maps = self.map_outcomes.values()
-        bad_count = self._bad_count()
+        if not failed and not self._bad_count():
+            return ""
+        tallies = [
+            MapTally(done.records, done.bad_count, done.bad, facts_of(done) or Facts(), any(done.sizes))
+            for _, done in sorted(self.map_outcomes.items())
+        ]
         if failed:
-            first = failed.bad[0]
-            bad_count += len(failed.bad)
-        else:
-            examples = [done.bad[0] for done in maps if done.bad and done.bad_count]
-            if not examples:
-                return ""
-            first = examples[0]
-        bad_max = self.log.bad_records_max
-        no_output = self.maps_completed and not any(any(done.sizes) for done in maps)
-        problem = bad_records_problem(self.source.name, bad_count, bad_max, first.error, no_output=no_output)
-        if problem:
-            if bad_count <= bad_max:
-                self._cause = "no-output"
-            elif first.index < 0:
-                self._cause = "bad-file"
-            else:
-                self._cause = ""
-        return problem
+            tallies.insert(0, MapTally(0, len(failed.bad), failed.bad, Facts(), has_output=False))
+        is_complete = self.maps_completed and not failed
+        refusal = refusal_of(self.source, self.log.bad_records_max, tallies, is_complete=is_complete)
+        if refusal is None:
+            return ""
+        self._cause = refusal.cause
+        return refusal.problem
 
     def on_reduce_done(self, done: ReduceDone) -> list[RunningAttempt] | None:
         """Commit a partition. Returns the other attempts to cancel, or None for a duplicate report."""
@@ -307,8 +300,8 @@ class JobRun:
             task.suspects |= {failed.died_at}
         elif failed.bad:
             task.failures -= 1  # the next attempt leaves them out
-        if failed.bad and len(failed.bad) + self._bad_count() > self.log.bad_records_max:
-            return self.too_many_bad(failed)
+        if failed.bad and (problem := self.too_many_bad(failed)):
+            return problem
         if task.failures >= FAILURES_MAX:
             return f"{task.kind} task {task.number} failed {task.failures} times: {failed.reason}"
         return ""

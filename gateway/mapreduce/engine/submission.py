@@ -98,7 +98,7 @@ def inspect_job(
         reduces=job.reduces,
         key_names=job.key_names,
         window_s=job.window_s,
-        bad_records_max=job.bad_records_max,
+        bad_records_max=job.failed_records_max,
         deadline_s=float(job.deadline_s),
         slots=job.source.slots,
         # An experiment's job scans whole slots, because replaying a stored run needs the same messages.

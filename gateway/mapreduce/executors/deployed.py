@@ -12,7 +12,8 @@ from urllib.parse import urlencode
 import msgspec
 
 from gateway.api_client import ApiClient, ApiError
-from gateway.mapreduce.data.errors import JobFailed, NoOutput
+from gateway.mapreduce.compute.bad_records import ERROR_BY_CAUSE
+from gateway.mapreduce.data.errors import JobFailed
 from gateway.mapreduce.engine.messages import JobState, SplitPlan
 from gateway.mapreduce.engine.query_copies import is_query
 from gateway.mapreduce.inputs.key_ranges import KeyRanges
@@ -36,7 +37,6 @@ UNREACHABLE_MAX_S = 60.0
 REQUEST_CHUNKS = 128
 """The chunks of a result that one request fetches. The gateway and the client hold them in memory."""
 _POLL_INTERVAL_MIN_S = 0.03
-_ERROR_BY_CAUSE = {"": JobFailed, "bad-file": BadFile, "no-output": NoOutput}
 
 
 class JobApiClient:
@@ -122,7 +122,7 @@ class JobApiClient:
                 units = state.facts.units
                 if units and units.refused and state.cause == "bad-file":
                     units.check(f"job {state.name}")  # the same error, with its choices
-                error_type = _ERROR_BY_CAUSE[state.cause]
+                error_type = ERROR_BY_CAUSE[state.cause]
                 raise error_type(state.problem or f"job {state.name} ({state.id}) was cancelled")
             waited_s = last_reply_s - began_s
             time.sleep(min(POLL_INTERVAL_S, _POLL_INTERVAL_MIN_S + waited_s / 30))

@@ -22,13 +22,14 @@ from itertools import islice, starmap
 from typing import Any, TypeVar
 
 from gateway.mapreduce.columnar.grouping import is_vectorizable
+from gateway.mapreduce.compute.bad_records import ERROR_BY_CAUSE, MapTally, refusal_of
 from gateway.mapreduce.compute.files import place_of, records_of_file
 from gateway.mapreduce.compute.isolation import tune_memory
 from gateway.mapreduce.compute.map_attempt import COLUMNAR_BYTES_MIN
 from gateway.mapreduce.compute.scratch import Scratch, read_progress
 from gateway.mapreduce.compute.tasks import Mapped, MapRequest, Reduced, ReduceRequest
-from gateway.mapreduce.data.errors import JobFailed, NoOutput, bad_records_problem
-from gateway.mapreduce.facts import must_repeat, unit_targets
+from gateway.mapreduce.data.errors import JobFailed
+from gateway.mapreduce.facts import Facts, must_repeat, unit_targets
 from gateway.mapreduce.inputs.splits import BadFile, FileSplit
 from gateway.mapreduce.inputs.units import REPEATS_MAX, Targets
 from gateway.mapreduce.loading.job_loading import load
@@ -122,21 +123,13 @@ def check_outcome(outcome: Mapped | Reduced) -> None:
 
 def check_bad_records(source: JobSource, maps: Sequence[Mapped]) -> None:
     """Raises JobFailed where the bad records of all maps together fail the job."""
-    examples = [mapped.bad[0] for mapped in maps if mapped.bad and mapped.bad_count]
-    if not examples:
-        return
-    example = examples[0]
-    bad_count = sum(mapped.bad_count for mapped in maps)
-    bad_max = load(source).bad_records_max
-    no_output = not any(any(mapped.sizes) for mapped in maps)
-    problem = bad_records_problem(source.name, bad_count, bad_max, example.error, no_output=no_output)
-    if not problem:
-        return
-    if bad_count <= bad_max:
-        raise NoOutput(problem)
-    if example.index < 0:  # the row was unreadable, and never reached the job
-        raise BadFile(problem)
-    raise JobFailed(problem)
+    tallies = [
+        MapTally(mapped.records, mapped.bad_count, mapped.bad, mapped.facts or Facts(), any(mapped.sizes))
+        for mapped in maps
+    ]
+    refusal = refusal_of(source, load(source).failed_records_max, tallies)
+    if refusal:
+        raise ERROR_BY_CAUSE[refusal.cause](refusal.problem)
 
 
 def _import_libraries(order: MapRequest) -> None:

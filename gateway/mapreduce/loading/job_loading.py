@@ -20,6 +20,7 @@ from zlib import crc32
 
 import msgspec
 
+from gateway.mapreduce.data.bad_rows_limit import BAD_ROWS_PARAMETER, BadRowsLimit
 from gateway.mapreduce.data.errors import OBJECT_FILE, JobFailed, describe_error
 from gateway.mapreduce.inputs.bounds import BOUNDS, narrowed
 from gateway.mapreduce.inputs.splits import as_bad_file
@@ -84,6 +85,8 @@ def _load_uncached(source: JobSource) -> Job:
     # Stored job logs of releases 0.3.0 and 0.5.0 have these hints.
     parameters.pop("input.copy_minutes", None)
     parameters.pop("input.directions", None)
+    with as_bad_file():
+        BadRowsLimit.parse(parameters.pop(BAD_ROWS_PARAMETER, None))
     same_instant = parameters.pop(SAME_INSTANT_PARAMETER, "keep")
     table_json = str(parameters.pop(TABLE_PARAMETER, "{}"))
     imported_json = str(parameters.pop(IMPORTED_PARAMETER, "{}"))

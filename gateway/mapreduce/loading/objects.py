@@ -22,6 +22,7 @@ from typing import Any
 
 import cloudpickle
 
+from gateway.mapreduce.data.bad_rows_limit import BAD_ROWS_PARAMETER
 from gateway.mapreduce.data.errors import OBJECT_FILE
 from gateway.mapreduce.inputs.bounds import BOUNDS
 from gateway.mapreduce.inputs.log_lines import log_offsets
@@ -43,7 +44,9 @@ _GETTER_NAMES = {getter: name for name, getter in _GETTERS.items()}
 def object_source(given: Job, parameters: dict[str, Plain]) -> JobSource:
     """The job file that loads a copy of this job. Raises InputError."""
     for name in parameters:
-        if name not in (*BOUNDS, SAME_INSTANT_PARAMETER) and not name.startswith(UNIT_PARAMETER):
+        if name not in (*BOUNDS, SAME_INSTANT_PARAMETER, BAD_ROWS_PARAMETER) and not name.startswith(
+            UNIT_PARAMETER
+        ):
             raise InputError(f"a Job object has no parameter {name!r}", key="parameters")
     data = BytesIO()
     pickler = _Pickler(data)

@@ -38,7 +38,7 @@ from underlay.data.tables.options import TableOptions
 SOURCE_BYTES_MAX = 40 * 1024
 """A job file has to fit in one message."""
 REDUCES = 4
-BAD_RECORDS_MAX = 100
+_FAILED_RECORDS_MAX = 100
 TABLE_PARAMETER = "input.table"
 """The parameter that overrides `Job.table`, as JSON. No function can have a parameter of this name."""
 SAME_INSTANT_PARAMETER = "input.same_instant"
@@ -66,7 +66,9 @@ class Job:
         source: the observations to read. Ignored for text files.
         reduces: the number of reduce tasks and result partitions, R.
         partition: `partition(key, reduces)` gives a key's partition. Default: CRC-32 of the packed key.
-        bad_records_max: records that fail twice are left out. The job fails if there are more than this.
+        bad_records_max: records that fail twice are left out. The job fails if there are more than this,
+            including the input's bad rows. By default, 100 records may fail, and bad rows have the limit
+            of `--bad-rows-max`.
         deadline_s: the time limit of one attempt.
         memory_mb: the memory limit of one attempt, in addition to the interpreter's own memory.
         key_names: column names for the components of the key.
@@ -93,7 +95,7 @@ class Job:
     source: Selection = field(default_factory=Selection)
     reduces: int = REDUCES
     partition: Partition | None = None
-    bad_records_max: int = BAD_RECORDS_MAX
+    bad_records_max: int | None = None
     deadline_s: float = 600.0
     memory_mb: int = 512
     operator: Operator | None = None
@@ -128,11 +130,16 @@ class Job:
             raise ValueError('records="rows" cannot select a kind; read its column from record.fields')
         if not 1 <= self.reduces <= 1000:
             raise ValueError(f"reduces must be between 1 and 1000, not {self.reduces}")
-        if not 0 <= self.bad_records_max <= 1000:
+        if not 0 <= self.failed_records_max <= 1000:
             raise ValueError(f"bad_records_max must be between 0 and 1000, not {self.bad_records_max}")
         for name in ("deadline_s", "memory_mb"):
             if getattr(self, name) <= 0:
                 raise ValueError(f"{name} must be above 0, not {getattr(self, name)}")
+
+    @property
+    def failed_records_max(self) -> int:
+        """`bad_records_max`, or its default."""
+        return _FAILED_RECORDS_MAX if self.bad_records_max is None else self.bad_records_max
 
     @property
     def does(self) -> Operator:

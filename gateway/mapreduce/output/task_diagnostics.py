@@ -62,7 +62,7 @@ def _about_bad_records(result: Result) -> Diagnostic:
         return rules.BAD_RECORDS(f"{skipped}, such as:{examples}")
     if without_time < result.bad_records:
         skipped += f" ({without_time:,} of them have no time)"
-    hint = "If rows without a time are data, use `birdhouse job sql`: its table source has every row."
+    hint = "If rows without a time are data, use --columns t_event=none."
     return rules.BAD_RECORDS(f"{skipped}, such as:{examples}", hint)
 
 

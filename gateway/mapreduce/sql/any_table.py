@@ -28,10 +28,11 @@ from gateway.mapreduce.inputs.splits import (
 )
 from underlay.data.tables.columns.views import Wanted
 from underlay.data.tables.detecting.headers import skip_unit_rows
+from underlay.data.tables.detecting.sniffing import blaming
 from underlay.data.tables.detecting.totals import note_total_rows
 from underlay.data.tables.detecting.untimed import untimed_outline
 from underlay.data.tables.layout import Field, Layout
-from underlay.data.tables.options import TableOptions
+from underlay.data.tables.options import TableOptions, states_no_times
 
 _WANTED_BY_SOURCE = Wanted(attributes=("device", "kind"))
 """The planner asks what a job reads. This omits `value`, so that the user need not choose a value column."""
@@ -39,9 +40,10 @@ _WANTED_BY_SOURCE = Wanted(attributes=("device", "kind"))
 
 def plan_source(paths: Sequence[Path], options: TableOptions) -> InputPlan:
     """Plan the input of a query that does not use `readings`. Raises BadFile."""
+    wanted = replace(_WANTED_BY_SOURCE, time=not states_no_times(options))
     # A query tells its rows apart itself. So if a column separates several series of one device, the planner
     # must "leave" it: neither add it to the device's name, nor ask the user.
-    expected = _InputWithOptionalRoles(options, records=True, missed_keys="leave", wanted=_WANTED_BY_SOURCE)
+    expected = _InputWithOptionalRoles(options, records=True, missed_keys="leave", wanted=wanted)
     return plan_inputs(paths, expected)
 
 
@@ -60,7 +62,7 @@ class _InputWithOptionalRoles(ExpectedInput, frozen=True):
 
 def _layout_without_roles(path: Path, options: TableOptions) -> Layout:
     """Find only a file's header and its rows of data. Raises BadFile."""
-    with as_bad_file():
+    with as_bad_file(), blaming(path):
         layout = untimed_outline(path, options)
         layout = skip_unit_rows(path, layout)
         layout = note_total_rows(path, layout)

@@ -1,11 +1,14 @@
-"""Applies the jobs' limit on bad records to the rows that a view leaves out."""
+"""Applies the limit of bad rows to those that a view leaves out."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
+from gateway.mapreduce.compute.files import line_count
 from gateway.mapreduce.compute.requests import SAMPLES_MAX, BadRecord
-from gateway.mapreduce.data.errors import bad_records_problem
-from gateway.mapreduce.inputs.splits import BadFile
-from gateway.mapreduce.model.job import BAD_RECORDS_MAX
+from gateway.mapreduce.data.bad_rows_limit import BadRowsLimit
+from gateway.mapreduce.data.errors import only_failures
+from gateway.mapreduce.inputs.splits import BadFile, FileSplit
 from gateway.mapreduce.output.results import Result
 
 _NO_INDEX = -1
@@ -13,30 +16,33 @@ _NO_INDEX = -1
 
 
 class BadRows:
-    """Counts bad rows. Raises BadFile if there are too many, or if all rows are bad."""
+    """Counts the bad rows of tables."""
 
-    def __init__(self) -> None:
-        self._found: list[BadRecord] = []
+    def __init__(self, tables: Sequence[FileSplit], limit: BadRowsLimit) -> None:
+        self._tables = tables
+        self._limit = limit
+        self._count = 0
+        self._examples: list[BadRecord] = []
 
     def add(self, where: str, why: str) -> None:
-        self._found.append(BadRecord(_NO_INDEX, where, f"{where}: {why}"))
-        self._check(no_output=False)
+        self._count += 1
+        if len(self._examples) < SAMPLES_MAX:
+            self._examples.append(BadRecord(_NO_INDEX, where, f"{where}: {why}"))
 
     def result(self, good: int) -> Result:
-        """The counts of a view that has been loaded with `good` rows."""
-        self._check(no_output=not good)
-        bad = len(self._found)
+        """The counts of a view with `good` rows. Raises BadFile if too many rows are bad, or all."""
+        if self._count and not good:
+            raise BadFile(only_failures("sql", self._count, self._examples[0].error))
+        if self._count > self._limit.rows:
+            lines = line_count(self._tables)
+            problem = self._limit.problem("sql", self._count, lines, self._examples[0].error)
+            if problem:
+                raise BadFile(problem)
         return Result(
             key_names=(),
             window_s=0.0,
             parts=(),
-            records=good + bad,
-            bad_records=bad,
-            bad=tuple(self._found[:SAMPLES_MAX]),
+            records=good + self._count,
+            bad_records=self._count,
+            bad=tuple(self._examples),
         )
-
-    def _check(self, *, no_output: bool) -> None:
-        example = self._found[0].error if self._found else ""
-        problem = bad_records_problem("sql", len(self._found), BAD_RECORDS_MAX, example, no_output=no_output)
-        if problem:
-            raise BadFile(problem)

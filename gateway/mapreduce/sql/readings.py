@@ -20,6 +20,7 @@ from gateway.mapreduce.compute.profiling import profiling
 from gateway.mapreduce.compute.requests import BUDGET_BYTES, MapRequest
 from gateway.mapreduce.compute.scratch import DiskScratch
 from gateway.mapreduce.compute.unit_watch import UnitWatch
+from gateway.mapreduce.data.bad_rows_limit import BadRowsLimit
 from gateway.mapreduce.facts import Facts
 from gateway.mapreduce.inputs.splits import FileSplit, InputPlan
 from gateway.mapreduce.loading.job_loading import load
@@ -61,7 +62,7 @@ def readings_of_files(database: Any, folder: Path, source: JobSource, plan: Inpu
     """Create `readings` from tables that `scan` can read. The result has no rows. Raises BadFile."""
     job = load(source)
     splits = plan.splits(4 * BUDGET_BYTES)
-    bad_rows = BadRows()
+    bad_rows = BadRows(plan.tables, BadRowsLimit.of(source.parameters))
     scratch = DiskScratch(folder / "profiles", isolated=False)
     parts = ExportedParts(database)
     lines = folder / "readings.jsonl"

@@ -8,6 +8,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from gateway.mapreduce.columnar.chunks import Table
+from gateway.mapreduce.data.bad_rows_limit import BadRowsLimit
 from gateway.mapreduce.inputs.splits import BadFile, InputPlan, Selection
 from gateway.mapreduce.output.parquet import literal, quoted
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
@@ -38,12 +39,13 @@ def source_of_files(
     codes: SourceCodes,
     *,
     names_files: bool,
+    limit: BadRowsLimit,
 ) -> list[Diagnostic]:
     """Create `source`, with the columns of several files united by name. Raises InputError."""
     groups = _alike(plan, needs_dates=bool(options.time_format or options.schema) or selection != Selection())
     headings = dict.fromkeys(name for tables in groups for name in tables[0].layout.names)
     file_column = quoted(distinct_names([*headings, FILE_COLUMN])[-1])
-    bad_rows = BadRows()
+    bad_rows = BadRows(plan.tables, limit)
     rows = 0
     selects: list[str] = []
     diagnostics: list[Diagnostic] = []

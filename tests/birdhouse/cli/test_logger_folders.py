@@ -228,16 +228,22 @@ def test_a_file_of_only_broken_lines_is_refused_with_the_cause():
 @pytest.mark.parametrize(
     ("text", "rows", "is_said"),
     [
-        pytest.param("wren,0.81,hedge\nrobin,0.75,gate\n", 2, False, id="a fraction"),
-        pytest.param("wren;0,81\nrobin;0,75\ntit;0,5\n", 3, False, id="a decimal comma"),
+        pytest.param("wren,0.81,hedge\nrobin,0.75,gate\n", 2, True, id="a fraction"),
+        pytest.param("wren;0,81\nrobin;0,75\ntit;0,5\n", 3, True, id="a decimal comma"),
         pytest.param("wren,3\nrobin,5\nwren,2\n", 3, False, id="a word that recurs"),
-        pytest.param("wren,NA,0.8\nrobin,5,0.7\n", 2, False, id="a missing value"),
-        pytest.param("oak,900123456\nash,900123457\n", 2, False, id="a long number"),
-        pytest.param("D7 14/05 10:00:01,in\nD8 14/05 10:02:00,out\n", 2, False, id="an unknown time"),
+        pytest.param("wren,NA,0.8\nrobin,5,0.7\n", 2, True, id="a missing value"),
+        pytest.param("oak,900123456\nash,900123457\n", 2, True, id="a long number"),
+        pytest.param("D7 14/05 10:00:01,in\nD8 14/05 10:02:00,out\n", 2, True, id="an unknown time"),
         pytest.param("bird,score\nwren,0.81\nrobin,0.75\n", 2, False, id="words above numbers"),
         pytest.param("bird,PM2.5\nwren,0.81\nrobin,0.75\n", 2, False, id="a heading with a fraction"),
         pytest.param("station,0.5\noak,0.81\nash,0.75\n", 2, False, id="a usual heading"),
-        pytest.param("variety,0.5,1.0\nrye,3.5,2.5\noat,1.5,0.5\n", 2, True, id="depths"),
+        pytest.param("variety,0.5,1.0\nrye,13.5,12.5\noat,11.5,10.5\n", 2, True, id="depths"),
+        pytest.param("borehole,-0.5,-1.0\nB1,8.5,9.1\nB2,8.9,9.7\n", 2, True, id="negative depths"),
+        pytest.param("country,2020,2021\nPeru,500,600\nChad,9000,9100\n", 2, True, id="years"),
+        pytest.param("place,2.4 GHz,5 GHz\nattic,-66,-79\ncellar,-72,-88\n", 2, False, id="units"),
+        pytest.param("0.5 m,1.5 m\n8.5,9.1\n8.9,9.7\n", 2, False, id="only numbers with units"),
+        pytest.param("bed,2025-05-01,2025-05-08\nA,3,4\nB,5,6\n", 2, False, id="dates above numbers"),
+        pytest.param("0,0,0\n1,20.5,900\n2,20.7,910\n", 3, False, id="a logger's first zeros"),
         pytest.param(
             "wren,NaN\nrobin,0.75\nwren,0.5\n", 3, False, id="a missing value and a word that recurs"
         ),
@@ -253,7 +259,25 @@ def test_no_first_row_is_lost_silently(text, rows, is_said):
         assert found[0][-1] == rows
         assert ("header-guessed" in codes(diagnostics)) == is_said
     if is_said:
-        assert job("count", {"by": ""}, header_line=0)[0][0][-1] == rows + 1
+        lines = text.count("\n")
+        assert job("count", {"by": ""}, header_line=0)[0][0][-1] == lines
+        assert job("count", {"by": ""}, header_line=1)[0][0][-1] == lines - 1
+
+
+@pytest.mark.parametrize(
+    "first_row",
+    [
+        pytest.param("crop,20481234,20471111", id="serial numbers"),
+        pytest.param("variety,0.5,1.0", id="rising fractions like those below"),
+        pytest.param("400,500,600", id="wavelengths"),
+    ],
+)
+def test_a_first_row_that_may_be_either_is_a_question(first_row):
+    labels = ("1", "2") if first_row[0].isdigit() else ("rye", "oat")
+    write("birds.csv", f"{first_row}\n{labels[0]},3.5,2.5\n{labels[1]},1.5,0.5\n")
+    for read_rows in (lambda: job("count"), lambda: sql("from source")):
+        with pytest.raises(InputError, match="may be the header or a row of data"):
+            read_rows()
 
 
 # -- columns that the job does not read

@@ -40,12 +40,16 @@ class Sheet:
     line_end: str = "\n"
     has_last_line_end: bool = True
     has_cut_line: bool = False
+    padding_bytes: int = 0
     encoding: str = "utf-8"
     is_json: bool = False
     options: dict[str, str] = field(default_factory=dict)
     """The `TableOptions` that its reader is given."""
 
     def content(self) -> bytes:
+        return self._unpadded() + bytes(self.padding_bytes)
+
+    def _unpadded(self) -> bytes:
         text = io.StringIO()
         if self.is_json:
             for row in (*self.rows, *self.footer):
@@ -280,6 +284,12 @@ def _without_times(sheet, _random):
         row[sheet.time_at] = "ABC"[number % 3]
 
 
+def _depths_as_headings(sheet, random):
+    _without_times(sheet, random)
+    for number, at in enumerate(sheet.values_at, 1):
+        sheet.headings[at] = f"{number / 2} m"
+
+
 def _reverse(sheet, _random):
     sheet.rows.reverse()
 
@@ -351,6 +361,7 @@ FAMILIES = {
         "trailing separator": _extra_column("", lambda _: ""),
         "date and time": _date_and_time,
         "no times": _without_times,
+        "depths and no times": _depths_as_headings,
     },
     "rows": {
         "newest first": _reverse,
@@ -388,6 +399,7 @@ FAMILIES = {
         "Excel's UTF-8": _set(encoding="utf-8-sig", line_end="\r\n"),
         "Windows-1252": _set(encoding="cp1252", line_end="\r\n"),
         "UTF-16": _set(encoding="utf-16", separator="\t"),
+        "padded": _set(padding_bytes=4096),
         "JSON lines": _set(is_json=True),
         "cut JSON lines": _set(is_json=True, has_cut_line=True),
     },

@@ -59,7 +59,7 @@ def test_the_warning_counts_the_rows_without_a_time_and_says_how_to_include_them
     paths = files(tmp_path, HEADER + TIMED * 10 + "05-1,barn,wren,1\n" * 3 + ",barn,wren,1\n" * 50)
     (warning,) = [found for found in run(*COUNT, paths).diagnostics if found.code == "bad-records"]
     assert warning.message.startswith("skipped 53 records (50 of them have no time)")
-    assert "source" in warning.hint
+    assert "t_event=none" in warning.hint
 
 
 def test_other_bad_rows_keep_their_limit(tmp_path):

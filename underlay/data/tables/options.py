@@ -34,7 +34,8 @@ class TableOptions(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
 
     columns: dict[str, str] | str = ""
     """The columns of `device`, `kind`, `t_event`, `value`, `sequence` and `t_gen`, by name or number.
-    `t_event` and `device` may join several, as in `Date+Time`. Any other key is a kind with a column."""
+    `t_event` and `device` may join several, as in `Date+Time`. Any other key is a kind with a column.
+    `t_event=none` says that the table has no times."""
     device: str = ""
     """The device of a table without such a column. The default is the file's name. `{folder}` is its
     folder's name, and `{file}_*` is the part of its own name before the first `_`."""
@@ -90,6 +91,11 @@ class TableOptions(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
             return msgspec.convert(merged, TableOptions)
         except msgspec.ValidationError as error:
             raise InputError(str(error).replace("`", ""), key="table") from error
+
+
+def states_no_times(options: TableOptions) -> bool:
+    """Whether the options say that no column is the time. Raises InputError."""
+    return options.column_map().get("t_event", "").casefold() == "none"
 
 
 def flags_of(options: TableOptions) -> Iterator[str]:

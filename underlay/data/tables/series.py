@@ -33,6 +33,7 @@ from underlay.data.tables.checking.units import (
     with_unit_assigned,
 )
 from underlay.data.tables.columns.column_types import ambiguous_list
+from underlay.data.tables.columns.time_columns import NoTimeColumn
 from underlay.data.tables.columns.time_parts import column_with_digits
 from underlay.data.tables.columns.views import EVERYTHING, Wanted
 from underlay.data.tables.detecting.detection import decided, renamed, stored_as
@@ -52,7 +53,7 @@ from underlay.data.tables.detecting.totals import note_total_rows
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.blocks import blocks
 from underlay.data.tables.opening.per_file import each_file, reads_file
-from underlay.data.tables.options import TableOptions, mismatch
+from underlay.data.tables.options import TableOptions, mismatch, states_no_times
 from underlay.data.tables.parsing.cells import (
     QUANTITY,
     doubtful_thousands,
@@ -89,6 +90,12 @@ def meanings_of(paths: Sequence[Path], options: TableOptions, *, known_formats: 
         return []
     with blaming(paths[0]):
         schema, options = stated(options)
+        if states_no_times(options):
+            raise NoTimeColumn(
+                "t_event=none leaves no times, but they are needed",
+                key="--columns",
+                hint="name the column of times",
+            )
     by_path: dict[Path, Layout] = {}
     groups = grouped(paths, options)
     groups_with_rows = []
@@ -100,6 +107,8 @@ def meanings_of(paths: Sequence[Path], options: TableOptions, *, known_formats: 
             with_rows = list(compress(group, are_filled))
             if with_rows:
                 groups_with_rows.append(with_rows)
+    if not groups_with_rows and not groups[0][0].layout.names:
+        raise InputError("is empty", file=paths[0])
     # Detect only from the files that have rows. With a single file, or no rows at all, take the first group.
     for group in groups_with_rows or groups[:1]:
         decided_group = decided(group, options, schema, recognises=known_formats)

@@ -6,13 +6,14 @@ import msgspec
 
 from gateway.imports.client.sorting import SortedReadings
 from gateway.imports.client.tables import TableReader
+from gateway.mapreduce.data.bad_rows_limit import BadRowsLimit
 from gateway.storage.import_records.readings import Imported
 from gateway.storage.series.codec import decode_block
 
 
 def read_and_sort(inputs, folder):
     readings = SortedReadings(folder)
-    with closing(TableReader(100)) as reader:
+    with closing(TableReader(BadRowsLimit())) as reader:
         for number, file in enumerate(inputs.files):
             for columns in filter(len, reader.columns(file)):
                 readings.add(number, columns)

@@ -43,7 +43,9 @@ def test_the_value_is_found(name, text):
 
 
 def test_too_many_bad_rows_fail_the_job():
-    with pytest.raises(JobFailed, match=r"t_event is empty .101 of the first 102"):
+    with pytest.raises(
+        JobFailed, match=r"101 bad rows in 102 lines, and the limit is 100: .*t_event is empty"
+    ):
         hourly(PLAIN + "a,t,,1\n" * 101)
 
 

@@ -371,6 +371,18 @@ job = Job(mapper, reducer, reducer)
     assert counts == {"the": 1500, "cat": 500, "and": 500, "dog": 500, "end": 500}
 
 
+@pytest.mark.parametrize(("limit", "state"), [("10%", "done"), ("9%", "failed")])
+def test_the_share_of_bad_rows_is_that_of_all_tasks(tmp_path: Path, limit: str, state: str) -> None:
+    table = tmp_path / "log.csv"
+    rows = [f"{1_746_057_600 + n},20{',1,2' if 100 <= n < 150 else ''}\n" for n in range(500)]
+    table.write_text("time,temperature\n" + "".join(rows))
+    source = JobSource(HOURLY.name, HOURLY.file, HOURLY.text, {"input.bad_rows_max": limit})
+    scene = Scene(config=CoordinatorConfig((), split_bytes=2000))
+    finished = scene.finished(scene.submit(source, table))
+    assert finished.maps > 1
+    assert (finished.state, finished.bad_records) == (state, 50)
+
+
 @pytest.mark.timeout(180)
 @pytest.mark.sweep(6)
 def test_any_schedule_of_failures_gives_the_sequential_answer(seed: int, tmp_path: Path) -> None:

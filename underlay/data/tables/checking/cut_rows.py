@@ -14,7 +14,7 @@ from pathlib import Path
 from underlay.data import rules
 from underlay.data.tables.checking.series_rules import Rows
 from underlay.data.tables.layout import Layout
-from underlay.data.tables.opening.blocks import blocks
+from underlay.data.tables.opening.blocks import BLOCK_BYTES, blocks
 from underlay.data.tables.parsing.rows import cells_of, fitted
 from underlay.diagnostics import Diagnostic
 
@@ -102,6 +102,15 @@ def _ends_early(path: Path, layout: Layout, rows: Rows) -> bool:
     last_cell = last_row[-1]
     if not last_cell or len(last_cell) >= min(lengths):
         return False
+    return _last_byte(path) not in b"\r\n"
+
+
+def _last_byte(path: Path) -> bytes:
+    """The last byte of a file before its padding."""
     with path.open("rb") as file:
-        file.seek(-1, os.SEEK_END)
-        return file.read() not in b"\r\n"
+        for end in range(file.seek(0, os.SEEK_END), 0, -BLOCK_BYTES):
+            start = file.seek(max(0, end - BLOCK_BYTES))
+            data = file.read(end - start)
+            if data != bytes(len(data)):
+                return data.rstrip(b"\0")[-1:]
+    return b""

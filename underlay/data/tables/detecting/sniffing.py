@@ -147,7 +147,7 @@ def container_of(path: Path, packing: str, head: bytes, options: TableOptions) -
     if head.startswith(containers.WORKBOOK_STARTS):
         return replace(layout, container="workbook", sheet=sheet_of(path) or options.sheet)
     layout = _with_encoding(layout, head, options)
-    text = head.decode(layout.encoding, "replace").lstrip("\ufeff \t\r\n")
+    text = head.decode(layout.encoding, "replace").lstrip("\ufeff \t\r\n").rstrip("\0")
     is_binary = re.search("[\x01-\x08]|^\0|\x1a\n\0", text[:200])
     is_markup_or_pdf = re.match(r"<[?!]|<html|<table|%PDF", text, re.IGNORECASE)
     if is_binary or is_markup_or_pdf:

@@ -24,7 +24,7 @@ from underlay.data.tables.detecting.sniffing import (
     with_names,
 )
 from underlay.data.tables.layout import Layout
-from underlay.data.tables.opening.blocks import BLOCK_BYTES
+from underlay.data.tables.opening.blocks import BLOCK_BYTES, text_blocks
 from underlay.data.tables.opening.containers import flattened, unpacked
 from underlay.data.tables.opening.json_lines import BrokenJson, objects_in
 from underlay.data.tables.opening.per_file import each_file, reads_file
@@ -122,6 +122,9 @@ class _Outlines:
         with blaming(path):
             packing, head = head_of(path)
             layout = container_of(path, packing, head, self._options)
+            is_only_padding = head.startswith(b"\0") and next(text_blocks(path, layout), None) is None
+            if is_only_padding and self._has_several:  # reserved for rows that have not come yet
+                return layout, None
             has_plain_lines = layout.container in ("text", "jsonl") and layout.line_end == "\n"
             if not self._has_several or not has_plain_lines:
                 layout = with_sheet(path, layout, self._options)

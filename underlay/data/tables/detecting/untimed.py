@@ -7,6 +7,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from underlay.data import rules
+from underlay.data.tables.ambiguity import Ambiguous, Choice
 from underlay.data.tables.detecting.first_row import role_of_first_row
 from underlay.data.tables.detecting.header_rows import join_two_level_header
 from underlay.data.tables.detecting.headers import filled_rows, first_rows, has_data, skip_unit_rows
@@ -31,6 +32,8 @@ _ALL_ARE_DATA = "If it is a row of data, use --header-line 0."
 def untimed_layout(path: Path, options: TableOptions) -> Layout:
     """The layout of a file that has no column of times. Raises InputError."""
     with blaming(path):
+        columns = {role: column for role, column in options.column_map().items() if role != "t_event"}
+        options = replace(options, columns=columns or "")
         layout = skip_unit_rows(path, untimed_outline(path, options))
         rows = first_rows(path, layout)
         layout = with_roles(path, layout, rows, replace(options, shape="events"), longer=(), timed=False)
@@ -56,7 +59,7 @@ def note_empty_time_column(path: Path, layout: Layout) -> Layout:
 
 
 def untimed_outline(path: Path, options: TableOptions) -> Layout:
-    """Find the header of a table without times.
+    """Find the header of a table without times. Raises InputError.
 
     Without times, any row of words looks like a header. So only the first row of full width can be one.
     """
@@ -81,15 +84,25 @@ def untimed_outline(path: Path, options: TableOptions) -> Layout:
             continue
         below = [row for at, row in rows.items() if at > line]
         role = role_of_first_row(cells, below)
+        shown = f"line {line}, {numbered.separator.join(cells)!r:.60},"
         if role == "data":
             return _from_line(numbered, line, rows)
+        if role == "likely data":
+            hint = f"If it is the header, use --header-line {line}."
+            note = rules.HEADER_GUESSED(f"{shown} is read as a row of data", hint)
+            return _from_line(numbered, line, rows).noting(note)
         layout = outline(path, replace(options, header_line=line))
         joined_layout = join_two_level_header(layout, rows, options)
         if joined_layout.header_rows > 1 and has_data(rows.get(joined_layout.first_line, [])):
             return replace(joined_layout, diagnostics=numbered.diagnostics)
-        if role == "unclear":
-            problem = f"line {line}, {layout.separator.join(cells)!r:.60}, is read as the header"
-            layout = layout.noting(rules.HEADER_GUESSED(problem, _ALL_ARE_DATA))
+        if role == "either":
+            choices = [
+                Choice("it is the header", TableOptions(header_line=line)),
+                Choice("it is a row of data", TableOptions(header_line=0)),
+            ]
+            raise Ambiguous(f"{shown} may be the header or a row of data", choices, file=path)
+        if role == "likely header":
+            layout = layout.noting(rules.HEADER_GUESSED(f"{shown} is read as the header", _ALL_ARE_DATA))
         return layout
     return numbered
 

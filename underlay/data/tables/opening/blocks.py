@@ -6,7 +6,7 @@ import codecs
 import csv
 import re
 import sys
-from collections.abc import Hashable, Iterable, Iterator
+from collections.abc import Callable, Hashable, Iterable, Iterator
 from functools import partial
 from io import StringIO
 from itertools import islice, pairwise
@@ -16,6 +16,7 @@ from typing import IO, Any
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening import containers
 from underlay.data.tables.opening.json_lines import BrokenJson, decode_json, objects_in, plain_text
+from underlay.data.tables.opening.lines import LINE_BYTES_MAX, LONG_LINE, TOO_LONG, Lines, whole_lines
 from underlay.data.tables.opening.row_repairs import repaired
 from underlay.errors import InputError
 from underlay.support.text import is_wide
@@ -24,8 +25,8 @@ Block = tuple[int, bytes]
 """The number of the first line, and the text."""
 
 BLOCK_BYTES = 1 << 18
-ROW_BYTES_MAX = 1 << 20
-"""The longest row. If a quote stays open for more bytes, the line that opened it is malformed."""
+_OPEN_QUOTE_BYTES_MAX = 1 << 20
+"""If a quote stays open for more bytes, the line that opened it is malformed."""
 BROKEN_LINE = "\0broken line: "
 """Begins the only cell of a row that stands for a broken line of JSON. The reason follows."""
 END = sys.maxsize
@@ -82,14 +83,14 @@ def parts(path: Path, layout: Layout, part_bytes: int) -> list[tuple[int, int, i
     if layout.in_place and count > 1:
         with containers.unpacked(path, "") as file:
             chunks = _chunks(file, layout, END, min(BLOCK_BYTES, part_bytes // 8 + 1))
-            for line, data in _whole_rows(chunks, _quoting(layout), 1):
+            for line, (data, dropped_bytes) in _whole_rows(whole_lines(chunks), _quoting(layout), 1):
                 part_is_full = offset * count >= size_bytes * len(starts)
                 is_below_header = line > layout.first_line
                 if part_is_full and is_below_header:
                     starts.append((offset, line))
                     if len(starts) == count:
                         break
-                offset += len(data)
+                offset += len(data) + dropped_bytes
     ends = [start for start, _ in starts[1:]] + [size_bytes]
     return [(start, end, line) for (start, line), end in zip(starts, ends, strict=True)]
 
@@ -110,19 +111,23 @@ def parquet_blocks(rows: containers.ParquetRows, size_bytes: int) -> Iterator[Bl
     """Yield rows of Parquet as text, for the row reader."""
     for first, file in containers.parquet_text(rows):
         chunks = iter(partial(file.read, size_bytes), b"")
-        raw_blocks = _whole_rows(chunks, separator=",", line=first)
-        yield from _numbered_by_row(raw_blocks, first)
+        whole_rows = _whole_rows(whole_lines(chunks, END), separator=",", line=first)
+        yield from _numbered_by_row(((line, lines.text) for line, lines in whole_rows), first)
 
 
 def text_blocks(
     path: Path, layout: Layout, start: int = 0, end: int = END, line: int = 1, size_bytes: int = BLOCK_BYTES
 ) -> Iterator[Block]:
-    """Yield the lines of a text file, unpacked and converted to UTF-8."""
+    """Yield the lines of a text file, unpacked and converted to UTF-8. Raises InputError."""
     with containers.unpacked(path, layout.packing) as file:
         file.seek(start)
         limit_bytes = end - start if layout.in_place else END
         chunks = _chunks(file, layout, limit_bytes, size_bytes)
-        for first, data in _whole_rows(chunks, _quoting(layout), line):
+        # A JSON document is read whole, and often has a single line.
+        lines = whole_lines(chunks, END if layout.container == "json" else LINE_BYTES_MAX)
+        for first, (data, _) in _whole_rows(lines, _quoting(layout), line):
+            if first == 1 and data.startswith(LONG_LINE):  # without it, another line would be the header
+                raise InputError(f"line 1 is {TOO_LONG}", file=path, hint="write one row in each line")
             if not layout.encoding.startswith("utf-") and not data.isascii():
                 data = data.decode(layout.encoding, "surrogateescape").encode(errors="surrogateescape")
             if first == 1:
@@ -147,6 +152,13 @@ def json_objects(path: Path, layout: Layout) -> Iterator[dict[str, Any]]:
         if not isinstance(row, dict):
             raise InputError(f"entry {number} is not a JSON object: {row!r:.40}", file=path)
         yield containers.flattened(row)
+
+
+def counting_lines(found: Iterable[Block], on_lines: Callable[[int], None]) -> Iterator[Block]:
+    """Pass blocks on, and report how many lines each has."""
+    for first, data in found:
+        on_lines(count_lines(data))
+        yield first, data
 
 
 def count_lines(data: bytes) -> int:
@@ -201,26 +213,23 @@ def _quoting(layout: Layout) -> str:
     return layout.separator if layout.container == "text" else ""
 
 
-def _whole_rows(chunks: Iterable[bytes], separator: str, line: int) -> Iterator[Block]:
-    """Regroup chunks into blocks of whole rows. With a separator, line ends in quoted cells do not count."""
-    pending: list[bytes] = []
-    for chunk in chunks:
-        cut = chunk.rfind(b"\n") + 1
-        if not cut:
-            pending.append(chunk)
-            continue
-        data = b"".join([*pending, memoryview(chunk)[:cut]])
+def _whole_rows(pieces: Iterable[Lines], separator: str, line: int) -> Iterator[tuple[int, Lines]]:
+    """Regroup lines into blocks of rows. With a separator, line ends in quoted cells do not count."""
+    open_row = b""
+    for text, dropped_bytes in pieces:
+        data = open_row + text
         complete_bytes = len(data)
-        if separator and b'"' in data:
+        if not data.endswith(b"\n"):  # the file ends here
+            data += b"\n"
+            complete_bytes += 1
+        elif separator and not dropped_bytes and b'"' in data:
             complete_bytes = _closed_bytes(data, separator)
-        pending = [data[complete_bytes:], chunk[cut:]]
-        data = data[:complete_bytes]
+        data, open_row = data[:complete_bytes], data[complete_bytes:]
         if data:
-            yield line, data
+            yield line, Lines(data, dropped_bytes)
             line += count_lines(data)
-    rest = b"".join(pending)
-    if rest:
-        yield line, rest.removesuffix(b"\n") + b"\n"
+    if open_row:
+        yield line, Lines(open_row)
 
 
 def _closed_bytes(data: bytes, separator: str) -> int:
@@ -236,7 +245,7 @@ def _closed_bytes(data: bytes, separator: str) -> int:
     at = 0
     while match := row.match(data, at):
         at = match.end()
-    return at if len(data) - at <= ROW_BYTES_MAX else len(data)
+    return at if len(data) - at <= _OPEN_QUOTE_BYTES_MAX else len(data)
 
 
 def _delimited(rows: Iterator[Iterable[Any]], line: int, size_bytes: int) -> Iterator[Block]:

@@ -11,6 +11,7 @@ import msgspec
 
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.containers import flattened
+from underlay.data.tables.opening.lines import LONG_LINE, TOO_LONG
 
 _Keys = tuple[str, ...]
 """The keys that lead to a value in nested objects."""
@@ -29,6 +30,8 @@ class BrokenJson(ValueError):
 
 def decode_json(text: bytes) -> Any:
     """Decode JSON, which may have NaN. Raises BrokenJson."""
+    if text == LONG_LINE:
+        raise BrokenJson(TOO_LONG)
     try:
         try:
             return msgspec.json.decode(text)

@@ -18,6 +18,7 @@ from typing import Any, NamedTuple, TypeVar
 from underlay.data.meaning import convert, unit_name
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.opening.blocks import BROKEN_LINE, Block
+from underlay.data.tables.opening.lines import LONG_LINE, TOO_LONG
 from underlay.data.tables.parsing.cells import EMPTY_CELLS, GAP_FIELDS, name_of, number_of, value_parser
 from underlay.data.tables.parsing.error_codes import CodeLog
 from underlay.data.tables.parsing.missing_times import NO_TIME, is_data_without_time, lacks_time
@@ -63,9 +64,22 @@ def cells_of(
         text = text.replace("\r\n", "\n")
     lines = text.removesuffix("\n").split("\n")
     if '"' in text:
-        return _quoted(lines, first, separator, on_bad)
-    sign = None if separator == " " else separator
-    return enumerate((line.split(sign) for line in lines), first)
+        rows = _quoted(lines, first, separator, on_bad)
+    else:
+        sign = None if separator == " " else separator
+        rows = enumerate((line.split(sign) for line in lines), first)
+    return _without_long_lines(rows, on_bad) if "\0" in text else rows
+
+
+def _without_long_lines(
+    rows: Iterable[tuple[int, list[str]]], on_bad: OnBadRow
+) -> Iterator[tuple[int, list[str]]]:
+    long_line = [LONG_LINE.decode()]
+    for line, cells in rows:
+        if cells == long_line:
+            on_bad(line, f"it is {TOO_LONG}")
+        else:
+            yield line, cells
 
 
 def aligned_cells(
