@@ -152,7 +152,8 @@ def _arrays(times_s: NDArray[Any], numbers: NDArray[Any]) -> tuple[array[float],
 def _compressed(times_s: array[float], numbers: array[int]) -> bytes:
     """Sort the readings and compress their differences, which are mostly equal."""
     time_bits = (np.asarray(times_s) + 0.0).view(np.int64)  # adding 0.0 turns -0.0 into 0.0
-    columns = np.array([time_bits, numbers])[:, np.lexsort((numbers, time_bits))]
+    columns = np.array([time_bits, numbers])
+    columns = columns.take(np.lexsort(columns[::-1]), axis=1)
     return zlib.compress(np.diff(columns, prepend=0).astype("<i8").tobytes(), level=1)
 
 
