@@ -16,12 +16,12 @@ import msgspec
 from gateway.mapreduce import jobs as ready
 from gateway.mapreduce.api.job_probes import check_stored_fields
 from gateway.mapreduce.compute.examination import examine
+from gateway.mapreduce.compute.interval_files import with_file_intervals
 from gateway.mapreduce.data.errors import OBJECT_FILE, JobFailed
 from gateway.mapreduce.duplicates.planning import plan_job
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.inputs.splits import InputPlan, Inputs, plan_inputs
 from gateway.mapreduce.inputs.stored.long_kinds import about_unknown_names
-from gateway.mapreduce.loading.interval_files import with_file_intervals
 from gateway.mapreduce.loading.job_input import expected_input
 from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.loading.job_modules import file_source, fitted

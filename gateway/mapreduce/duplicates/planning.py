@@ -16,6 +16,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from gateway.mapreduce.aggregates import Distinct, First, Last, Max, Min
+from gateway.mapreduce.compute.interval_files import check_intervals
 from gateway.mapreduce.data.errors import JobFailed
 from gateway.mapreduce.duplicates.comparison import find_copies
 from gateway.mapreduce.duplicates.devices import same_logger
@@ -24,7 +25,6 @@ from gateway.mapreduce.duplicates.passes import Survey, Workspace, run_pass
 from gateway.mapreduce.duplicates.spans import Overlap, find_overlap
 from gateway.mapreduce.inputs.same_instant import as_read
 from gateway.mapreduce.inputs.splits import AmbiguousFile, FileSplit, InputPlan, Inputs, plan_inputs
-from gateway.mapreduce.loading.interval_files import check_intervals
 from gateway.mapreduce.loading.job_input import expected_input, usage_of
 from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, JobSource

@@ -5,4 +5,5 @@
   `undated`. `pattern_hints` suggests patterns for the rest.
 - Which numbers are no values? `error_codes`.
 - What happens to a row without a time? `missing_times`.
+- What if a column has the zones? `zone_column`.
 """
