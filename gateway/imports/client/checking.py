@@ -41,7 +41,7 @@ from underlay.data.tables.copies import EACH_FILE
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.empty_files import without_empty
 from underlay.data.tables.opening.locations import InputName, input_files
-from underlay.data.tables.opening.sheet_paths import sheet_of
+from underlay.data.tables.opening.sheet_paths import sheet_of, workbook_of
 from underlay.data.tables.options import MissedKeys, TableOptions
 from underlay.data.tables.schema import embedded
 from underlay.data.tables.schema_saving import schemas_of
@@ -243,13 +243,13 @@ class InputFiles:
 
     def _about_remembered(self) -> Iterator[Diagnostic]:
         if self.continued:
-            files = abridged_list([path.name for path in dict.fromkeys(self.continued)], 3)
+            files = _file_names(self.continued)
             yield rules.SCHEMA_REMEMBERED(f"kept the names under which the store has readings of {files}")
         if self._renamed:
-            files = abridged_list(list(dict.fromkeys(path.name for path in self._renamed)), 3)
+            files = _file_names(self._renamed)
             yield rules.SCHEMA_REMEMBERED(f"kept the devices of earlier imports for {files}")
         for earlier, paths in self.remembered.items():
-            files = abridged_list([path.name for path in paths], 3)
+            files = _file_names(paths)
             message = f"read {files} with the schema of import {earlier.import_id}"
             zone = self._memory.options.timezone or earlier.source.options.timezone
             if zone:
@@ -273,6 +273,11 @@ class InputFiles:
             others = f" in this file and {len(names) - 1:,} more" if len(names) > 1 else ""
             problem = f"there is no kind column{others}, so the readings get the kind {kind!r}"
             yield rules.UNNAMED_KIND(problem, "Name it, as with --kind temperature.", file=names[0])
+
+
+def _file_names(paths: Sequence[Path]) -> str:
+    """List files for a note. A workbook is named once for all its sheets."""
+    return abridged_list([path.name for path in dict.fromkeys(map(workbook_of, paths))], 3)
 
 
 def _refuse_guessed_year(table: FileSplit) -> None:
