@@ -15,7 +15,9 @@ from msgspec.structs import replace
 from rich.cells import cell_len, set_cell_size
 
 from gateway.mapreduce.compute.files import records_of_file
+from gateway.mapreduce.duplicates.planning import mark_copies, mark_repeats
 from gateway.mapreduce.inputs.splits import ExpectedInput, FileSplit, Selection, plan_inputs
+from gateway.mapreduce.output.copies import dropped_copies
 from underlay.data.tables.causes import once_per_cause
 from underlay.data.tables.checking.doubtful_codes import about_doubts, unanswered
 from underlay.data.tables.checking.file_devices import about_file_devices
@@ -64,7 +66,8 @@ def print_look(
     labels = {
         path.absolute(): with_sheet_name(name_of.get(str(path), str(path)), path) for path in plan.read_paths
     }
-    survey = _survey(plan.tables)
+    counted_once = mark_copies(mark_repeats(replace(plan, files_are_devices=True))).tables
+    survey = _survey(counted_once)
     if survey.left_out and not survey.readings and not survey.events:
         raise InputError(f"no row can be read; {survey.examples[0]}", file=", ".join(names[:3]))
     schemas: _Schemas
@@ -80,6 +83,7 @@ def print_look(
         [
             *_file_diagnostics(files, labels),
             *about_file_devices(files, options, spans),
+            *dropped_copies(counted_once),
             *_survey_diagnostics(survey, names),
             *about_doubts(unanswered(survey.doubts, files.values())),
         ]

@@ -240,7 +240,10 @@ def sql(
     settings: Annotated[
         list[str] | None,
         typer.Option(
-            "--set", metavar="NAME=VALUE", help="The rule for mixed units: `input.unit.*=convert`, or `keep`."
+            "--set",
+            metavar="NAME=VALUE",
+            help="The rule for mixed units: `input.unit.*=convert`, or `keep`. "
+            "For equal readings in files: `input.same_instant=once`, or `keep`.",
         ),
     ] = None,
     since: SinceOption = None,

@@ -23,7 +23,7 @@ from gateway.imports.client.uncatalogued import continued_layouts, with_stored_l
 from gateway.imports.client.unit_clashes import check_losses
 from gateway.mapreduce.aggregates import Count
 from gateway.mapreduce.compute.examination import examine
-from gateway.mapreduce.duplicates.planning import check_devices
+from gateway.mapreduce.duplicates.planning import check_devices, mark_repeats
 from gateway.mapreduce.inputs.splits import BadFile, FileSplit, InputPlan, as_bad_file, plan_inputs
 from gateway.mapreduce.loading.job_input import expected_input
 from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, Job, JobSource, Plain, with_table
@@ -109,6 +109,7 @@ class InputFiles:
         for (earlier, code_page), own_paths in divided.items():
             self._add(own_paths, earlier, code_page)
         check_devices(self._plan)
+        self._skip_repeats(keep_conflicts=keep_conflicts)
         self.tables = self._plan.tables
         for table in self.tables:
             _refuse_guessed_year(table)
@@ -200,6 +201,18 @@ class InputFiles:
         assert file.table.layout is not None
         table = replace(file.table, layout=with_stored_codes(file.table.layout, self._stored_tables))
         return file._replace(table=table, layout=with_stored_codes(file.layout, self._stored_tables))
+
+    def _skip_repeats(self, *, keep_conflicts: bool) -> None:
+        """Leave out the stretches of rows that a file repeats. `copies` compares the files."""
+        self._plan = mark_repeats(self._plan)
+        if self._plan.doubtful_repeat and not keep_conflicts:
+            hint = "correct the file, or store both values with --keep-conflicts"
+            raise BadFile(self._plan.doubtful_repeat, hint=hint)
+        copies = {table.path: table.layout.copies for table in self._plan.files if table.layout}
+        for number, file in enumerate(self.files):
+            assert file.table.layout is not None
+            layout = replace(file.table.layout, copies=copies[file.table.path])
+            self.files[number] = file._replace(table=replace(file.table, layout=layout))
 
     def _former_layouts(
         self, layouts: dict[Path, Layout], earlier: Remembered | None, missed: MissedKeys

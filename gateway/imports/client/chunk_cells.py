@@ -67,6 +67,8 @@ class ChunkCells:
         t_event = times(np.concatenate([in_second_pass(stretch) for stretch in chunk.stretches]))
         first_s, last_s = layout.time_range_s or (0.0, inf)
         self.usual: Mask = (max(first_s, 0.0) <= t_event) & (t_event <= min(last_s, EVENT_S_MAX))
+        if layout.copies:
+            self.usual &= ~layout.copies.mask(self.lines)
         self.facts = np.zeros(self.size, FACTS)
         self.facts["t_event"] = self.facts["t_gen"] = t_event
         self.facts["sequence"] = UNNUMBERED

@@ -1,13 +1,15 @@
 """Finds the readings of an import that share a key: the same series, millisecond and sequence number.
 
-There are two cases:
+There are three cases:
 
 - Exports overlap, so several files have the identical reading, once each. Only the first row is kept. The
   others are its *twins*, and are only counted.
+- One file has the reading with further columns. That row is kept, and the shorter one is its twin.
 - In any other case the key is *shared*, for example if one file has the same row twice. Equal readings within
   a file are numbered as *copies* 0, 1, 2 and so on, so that the store can keep them all.
 
-`gateway.storage.identity` says when two readings are equal.
+`gateway.storage.identity` says when two readings are equal. The stretches of rows that a file repeats never
+get here (`checking`).
 """
 
 from __future__ import annotations
@@ -22,7 +24,8 @@ from numpy.typing import NDArray
 
 from edge.observation import Observation
 from gateway.imports.client.columns import Columns
-from gateway.storage.identity import content_of
+from gateway.storage.identity import content_of, is_imported_as
+from gateway.storage.import_records.tables import REMAINDER_KIND
 from gateway.storage.series.block import Integers, times_ms
 
 
@@ -59,8 +62,13 @@ def with_copies(columns: Columns, *, distinct: bool) -> Columns:
         readings.sort(key=lambda reading: (reading.file, reading.observation.encode()))
         copies_in_file = Counter[tuple[int, bytes]]()
         copies_kept = Counter[bytes]()
+        fuller_rows = _fuller_rows(readings)
         for position, (file, observation, row) in enumerate(readings, start=first_row):
             output_order[position] = row
+            if row in fuller_rows:
+                is_kept[position] = False
+                facts["twins"][fuller_rows[row]] += 1
+                continue
             content = content_of(observation)
             copy = copies_in_file[file, content]
             copies_in_file[file, content] += 1
@@ -79,6 +87,33 @@ def _readings_by_key(columns: Columns, rows: Integers, key_of_row: Integers) -> 
     readings = map(_Reading, files, observations, rows.tolist())
     for _, group in groupby(readings, key=lambda reading: key_of_row[reading.row]):
         yield list(group)
+
+
+def _fuller_rows(readings: list[_Reading]) -> dict[int, int]:
+    """Map the rows that another file has with further columns to those rows.
+
+    A fuller row stands for at most one row of each file, so that equal readings of a file stay distinct.
+    """
+    fuller_rows: dict[int, int] = {}
+    sizes = {len(reading.observation.payload) for reading in readings}
+    files_of_key = {reading.file for reading in readings}
+    # A remainder has the checksums of its row's readings, and SQL needs each table's own.
+    if len(sizes) == 1 or len(files_of_key) == 1 or readings[0].observation.kind == REMAINDER_KIND:
+        return fuller_rows
+    kept: list[tuple[_Reading, bytes, set[int]]] = []  # each with its content, and the files that have it
+    for reading in sorted(readings, key=lambda reading: -len(reading.observation.payload)):
+        content = content_of(reading.observation)
+        for fuller, fuller_content, files in kept:
+            if reading.file in files:
+                continue
+            if content == fuller_content or is_imported_as(reading.observation, fuller.observation):
+                files.add(reading.file)
+                if content != fuller_content:
+                    fuller_rows[reading.row] = fuller.row
+                break
+        else:
+            kept.append((reading, content, {reading.file}))
+    return fuller_rows
 
 
 def _is_twin_of_previous(columns: Columns) -> NDArray[np.bool_]:

@@ -200,6 +200,7 @@ def _described(path: Path, layout: Layout, options: TableOptions) -> ImportedTab
             units={},
             second_pass=(),
             coded_spans_s={},
+            copies=None,
             sections=(),
             diagnostics=(),
         ),

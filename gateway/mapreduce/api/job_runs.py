@@ -18,7 +18,7 @@ from gateway.mapreduce.api.job_probes import check_stored_fields
 from gateway.mapreduce.compute.examination import examine
 from gateway.mapreduce.compute.interval_files import with_file_intervals
 from gateway.mapreduce.data.errors import OBJECT_FILE, JobFailed
-from gateway.mapreduce.duplicates.planning import plan_job
+from gateway.mapreduce.duplicates.planning import plan_again, plan_job
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.inputs.splits import InputPlan, Inputs, plan_inputs
 from gateway.mapreduce.inputs.stored.long_kinds import about_unknown_names
@@ -157,7 +157,10 @@ def run(
         else:
             result = run_local(source, plan)
     if plan.tables and not result.findings:
-        result = msgspec.structs.replace(result, findings=examine(source, plan.splits()))
+        findings = examine(source, plan.splits())
+        if without_repeats := plan_again(source, plan, findings):  # the gateway has left them out
+            findings = examine(source, without_repeats.splits())
+        result = msgspec.structs.replace(result, findings=findings)
     # If the store gave no records or values, fetch its series for the diagnostics.
     stored: Series = []
     if not paths and (not result.records or empty_fields(source, result)):

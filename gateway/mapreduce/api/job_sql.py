@@ -16,15 +16,30 @@ from gateway import rules
 from gateway.api_client import ApiClient, ApiError
 from gateway.mapreduce.api.job_runs import Outcome, gateway, outcome_of, run
 from gateway.mapreduce.columnar.scan import obstacle
+from gateway.mapreduce.compute.examination import examine
+from gateway.mapreduce.compute.findings import Findings
 from gateway.mapreduce.data.bad_rows_limit import BAD_ROWS_PARAMETER, BadRowsLimit
 from gateway.mapreduce.data.errors import JobFailed
-from gateway.mapreduce.duplicates.planning import mark_copies
+from gateway.mapreduce.duplicates.planning import (
+    has_only_readings,
+    mark_copies,
+    mark_equal_readings,
+    mark_repeats,
+    may_have_repeats,
+)
 from gateway.mapreduce.inputs.bounds import narrowed
-from gateway.mapreduce.inputs.splits import BadFile, InputPlan, Selection, plan_inputs
+from gateway.mapreduce.inputs.splits import AmbiguousFile, BadFile, InputPlan, Selection, plan_inputs
 from gateway.mapreduce.inputs.units import UNIT_RULE_PARAMETER, Conversions
 from gateway.mapreduce.loading.job_input import expected_input
-from gateway.mapreduce.model.job import UNIT_PARAMETER, JobSource, Plain, unit_rule, with_table
-from gateway.mapreduce.output.copies import dropped_copies
+from gateway.mapreduce.model.job import (
+    SAME_INSTANT_PARAMETER,
+    UNIT_PARAMETER,
+    JobSource,
+    Plain,
+    unit_rule,
+    with_table,
+)
+from gateway.mapreduce.output.copies import COUNT_ALL, COUNT_ONCE, dropped_copies
 from gateway.mapreduce.output.diagnosis import local_zone
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.unknown_names import listed_names
@@ -35,6 +50,7 @@ from gateway.mapreduce.sql.exported_parts import make_table
 from gateway.mapreduce.sql.file_changes import unchanged
 from gateway.mapreduce.sql.level_check import about_levels
 from gateway.mapreduce.sql.readings import readings_of_export, readings_of_files
+from gateway.mapreduce.sql.same_instants import aggregates, check_conflicts
 from gateway.mapreduce.sql.series_warnings import relevant_warnings
 from gateway.mapreduce.sql.source import FILE_COLUMN, source_of_files
 from gateway.mapreduce.sql.source_codes import SourceCodes, check_readings
@@ -72,7 +88,8 @@ def run_sql(
     """Query files, or without `inputs` a snapshot of the store. Raises InputError or JobFailed.
 
     `casts` are those of `job_frames.sql_casts`, if the file was written from a DataFrame. `units` are the
-    conversions that a trial of the query has shown to be necessary. `parameters` may state a unit rule.
+    conversions that a trial of the query has shown to be necessary. `parameters` may state a unit rule, and
+    over files which copies count.
     """
     check_query(query)
     paths = input_files(inputs)
@@ -90,13 +107,11 @@ def _run_sql(
     casts: dict[str, str] | None,
     units: Conversions,
     parameters: dict[str, Plain] | None,
+    marked: InputPlan | None = None,
 ) -> Outcome:
-    for name in parameters or ():
-        if name not in (UNIT_RULE_PARAMETER, BAD_ROWS_PARAMETER):
-            raise InputError(
-                f"SQL takes no parameters except {UNIT_RULE_PARAMETER} and {BAD_ROWS_PARAMETER}", key=name
-            )
+    """`marked` is the plan of a first attempt, in which a file turned out to repeat some of its rows."""
     parameters = parameters or {}
+    same_instant = _same_instant_rule(parameters, has_files=bool(paths))
     rule = unit_rule(parameters)
     limit = BadRowsLimit.of(parameters)
     table = embedded(table)
@@ -125,14 +140,12 @@ def _run_sql(
         export = replace(export, parameters=export.parameters | stated_limit)
     if rule == "keep" or (not rule and may_convert(query)):
         export = _with_units(export, units)
-    if needs_readings:
-        plan = _plan_readings(paths, export, usage, rule)
+    if marked:
+        plan = marked
+    elif needs_readings:
+        plan = _with_copies(_plan_readings(paths, export, usage, rule), usage, same_instant)
     else:
-        plan = plan_source(paths, table)
-    if not _adds_up_devices(usage):
-        # The query cannot count a reading twice across devices, so each file may be a device of its own.
-        plan = replace(plan, files_are_devices=True)
-    plan = mark_copies(plan)
+        plan = _with_copies(plan_source(paths, table), usage, same_instant)
 
     announce("loading the data")
     outcome = Outcome("sql", Result((), 0.0, ()), from_files=True, inputs=plan.paths)
@@ -152,9 +165,10 @@ def _run_sql(
         diagnostics = list(outcome.diagnostics)
         if not paths:
             diagnostics = relevant_warnings(database, diagnostics, imported, usage)
+        may_repeat = bool(paths and loaded.findings and may_have_repeats(selection, loaded.findings))
         if needs_source and paths:
             names_files = len(paths) > 1 or FILE_COLUMN in usage.names
-            diagnostics += source_of_files(
+            warnings_of_source, may_repeat = source_of_files(
                 database,
                 plan,
                 table,
@@ -164,11 +178,16 @@ def _run_sql(
                 names_files=names_files,
                 limit=limit,
             )
+            diagnostics += warnings_of_source
             if not needs_readings:
                 diagnostics += dropped_copies(plan.files)
                 loaded = replace(loaded, records=len(database.view("source")))
         elif needs_source:
             loaded = replace(loaded, records=len(database.view("readings")))  # without the remainders
+        if may_repeat and (without_repeats := mark_repeats(plan)).files != plan.files:
+            return _run_sql(query, paths, table, since, until, at, casts, units, parameters, without_repeats)
+        if not same_instant and (plan.doubtful_repeat or plan.has_overlap) and aggregates(database, usage):
+            _check_same_instants(usage, export, plan, loaded.findings)
         if reads_store:
             spell_as_in_query(database, imported, usage)
             show_full_kinds(database, _full_kinds(at), usage)
@@ -189,6 +208,46 @@ def _run_sql(
         result = run_query(database, query, loaded, table.timezone, _headings(plan))
     diagnostics += _about_query(usage, plan, loaded, table.timezone)
     return replace(outcome, result=result, diagnostics=tuple(diagnostics), source=None)
+
+
+def _same_instant_rule(parameters: dict[str, Plain], *, has_files: bool) -> Plain:
+    """Return the rule for equal readings, or "". Raises InputError for a parameter that SQL does not take."""
+    names = [UNIT_RULE_PARAMETER, BAD_ROWS_PARAMETER]
+    if has_files:
+        names.append(SAME_INSTANT_PARAMETER)
+    for name in parameters:
+        if name not in names:
+            raise InputError(f"SQL takes no parameters except {' and '.join(names)}", key=name)
+    if parameters.get(SAME_INSTANT_PARAMETER, "keep") not in ("keep", "once"):
+        raise InputError("can only be set to keep or once", key=SAME_INSTANT_PARAMETER)
+    return parameters.get(SAME_INSTANT_PARAMETER, "")
+
+
+def _with_copies(plan: InputPlan, usage: QueryUsage, same_instant: Plain) -> InputPlan:
+    if same_instant == "keep":
+        return replace(plan, is_compared=True, has_marked_repeats=True)
+    if not _adds_up_devices(usage):
+        # The query cannot count a reading twice across devices, so each file may be a device of its own.
+        plan = replace(plan, files_are_devices=True)
+    if same_instant == "once" and has_only_readings(plan):
+        return mark_equal_readings(plan, plan.layouts)
+    return mark_copies(plan)
+
+
+def _check_same_instants(
+    usage: QueryUsage, export: JobSource, plan: InputPlan, findings: Findings | None
+) -> None:
+    """Raise AmbiguousFile if the query aggregates readings about which two downloads disagree."""
+    if plan.doubtful_repeat:
+        raise AmbiguousFile(plan.doubtful_repeat, [COUNT_ONCE, COUNT_ALL])
+    if findings is None:  # only `source` was loaded, which has no series
+        try:
+            plan = plan_inputs(plan.paths, expected_input(export))
+        except BadFile:
+            return  # no job can read these tables without further options
+        findings = examine(export, plan.splits())
+    if findings.conflicting:
+        check_conflicts(usage, export, plan, findings)
 
 
 def _about_kind(database: Any, usage: QueryUsage) -> Iterator[Diagnostic]:
@@ -294,7 +353,8 @@ def _load_readings(
     if plan.files and not any(map(obstacle, plan.files)):
         return outcome_of(export, plan, readings_of_files(database, folder, export, plan))
     executor = "local" if plan.paths else "birdhouse"
-    outcome = run(export, executor, plan, at=at)
+    # The caller looks for repeats, because `source` must leave them out too.
+    outcome = run(export, executor, replace(plan, has_marked_repeats=True), at=at)
     readings_of_export(database, folder, outcome.result)
     return outcome
 

@@ -38,8 +38,8 @@ class Place(NamedTuple):
     cells: dict[str, str] = {}  # noqa: RUF012  # a field's default
 
 
-def conflicting_rows(job: Job, findings: Findings) -> tuple[Place, Place] | None:
-    """Read the examples again, and return the first two that disagree."""
+def conflicting_pairs(job: Job, findings: Findings) -> Iterator[tuple[Place, Place]]:
+    """Read the examples again, and yield the pairs that disagree."""
     seen: dict[object, Place] = {}
     for file in findings.example_files:
         for place in _places(job, file, findings.examples):
@@ -47,8 +47,7 @@ def conflicting_rows(job: Job, findings: Findings) -> tuple[Place, Place] | None
             key = (record.device, record.kind, record.t_event, place.instant)
             first = seen.setdefault(key, place)
             if first.content != place.content:
-                return first, place
-    return None
+                yield first, place
 
 
 def _places(job: Job, split: FileSplit, examples: list[int]) -> Iterator[Place]:

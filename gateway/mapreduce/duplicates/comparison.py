@@ -7,6 +7,9 @@ A row of a wide table is compared twice: as a whole, for jobs that read rows, an
 readings, the one in the fullest row stays. A row whose readings all stay in fuller rows is a copy too, as
 when a later export has another column.
 
+In any other table, a row with further columns also gets a *stand-in* for each narrower table: the row without
+those columns. A record that equals a stand-in is a copy, so the fuller row stays.
+
 Records go to temporary files, divided into buckets by their time, and few buckets are in memory at once.
 Times are compared exactly, so a hash of 64 bits only has to tell apart the records of one instant.
 """
@@ -23,17 +26,28 @@ from typing import Any, NamedTuple
 import numpy as np
 from numpy.typing import NDArray
 
-from gateway.mapreduce.columnar.batch import Batch, Integers, Mask
+from gateway.mapreduce.columnar.batch import Batch, Integers
 from gateway.mapreduce.compute.files import SEQUENCE_FIELD
-from gateway.mapreduce.duplicates.identity import WideColumn, fields_hash, mixed, names_hash, time_bits
+from gateway.mapreduce.duplicates.identity import (
+    Compared,
+    WideColumn,
+    fields_hash,
+    mixed,
+    names_hash,
+    time_bits,
+)
 from gateway.mapreduce.duplicates.passes import Extent, Task, Workspace, run_pass
+from gateway.mapreduce.duplicates.runs import first_of_run
 from gateway.mapreduce.duplicates.spans import Overlap
 from gateway.observations.formats.reading import device_name, kind_name
 from underlay.data.tables.checking.profile import hashed, text_hashes
-from underlay.data.tables.copies import WHOLE_ROW, Copies, pack_bitmap
+from underlay.data.tables.copies import WHOLE_ROW, Copies, pack_lines
 
 _ENTRY = np.dtype([("time", "u8"), ("identity", "u8"), ("row", "i8"), ("column", "i4"), ("width", "i4")])
 """A record on disk. `row` is its file's number and its line, and `width` counts the readings of that row."""
+_STAND_IN = -2
+"""The `column` of a stand-in. Its `width` exceeds that of any row."""
+_STAND_IN_WIDTH = np.iinfo(np.int32).max
 _LINE_BITS = 40
 _BUCKETS = 4096
 _ENTRIES_MAX = 1 << 19
@@ -59,7 +73,10 @@ class _Run(NamedTuple):
 
 def find_copies(overlap: Overlap, workspace: Workspace, *, within_files: bool = False) -> dict[int, Copies]:
     """The copies by table. With `within_files`, equal records of one file are copies too. Raises BadFile."""
-    write = partial(_write_runs, overlap._replace(tables=()))
+    field_sets = _field_sets(overlap.tables)
+    if not within_files and ("value",) not in field_sets:
+        field_sets.append(("value",))  # a download may have the further columns, but no cells in them
+    write = partial(_write_runs, overlap._replace(tables=()), field_sets)
     runs = [run for written in run_pass(write, overlap.tables, workspace) for run in written if run.size]
     rounds = ceil(sum(run.size for run in runs) / _ENTRIES_MAX / workspace.round_factor)
     # By file and column, with one bit for each line. A column has the lines in which it differs from its row.
@@ -72,16 +89,28 @@ def find_copies(overlap: Overlap, workspace: Workspace, *, within_files: bool = 
     return {file: _as_copies(columns) for file, columns in marked.items()}
 
 
+def _field_sets(tables: Sequence[Compared]) -> list[tuple[str, ...]]:
+    """The distinct sets of fields that the tables' records have, largest first."""
+    field_sets = []
+    for table in tables:
+        names = [field.name for field in (*table.layout.fields, *table.layout.named)]
+        if table.columns:
+            names = ["value", *(name for name in names if name == SEQUENCE_FIELD)]
+        if not table.layout.has_payloads:
+            field_sets.append(tuple(sorted(names)))
+    return sorted(dict.fromkeys(field_sets), key=len, reverse=True)
+
+
 def _compare(entries: bytes, *, within_files: bool) -> list[tuple[int, int, int]]:
     return list(_bitmaps(_marked(np.frombuffer(entries, _ENTRY), within_files=within_files)))
 
 
-def _write_runs(overlap: Overlap, task: Task) -> list[_Run]:
+def _write_runs(overlap: Overlap, field_sets: Sequence[tuple[str, ...]], task: Task) -> list[_Run]:
     runs: list[_Run] = []
     written = 0
     with task.output.open("wb") as file:
         for batch in task.batches():
-            entries = _entries(batch.take(overlap.covers(batch.t_event)), task.columns)
+            entries = _entries(batch.take(overlap.covers(batch.t_event)), task.columns, field_sets)
             buckets = (mixed([entries["time"]]) % _BUCKETS).astype(np.uint16)
             order = np.argsort(buckets, kind="stable")
             file.write(entries.take(order).data)
@@ -91,8 +120,10 @@ def _write_runs(overlap: Overlap, task: Task) -> list[_Run]:
     return runs
 
 
-def _entries(batch: Batch, columns: Sequence[WideColumn]) -> NDArray[Any]:
-    """Build an entry for each row, and in a wide table also one for each reading."""
+def _entries(
+    batch: Batch, columns: Sequence[WideColumn], field_sets: Sequence[tuple[str, ...]]
+) -> NDArray[Any]:
+    """Build an entry for each row, and for its stand-ins or, in a wide table, its readings."""
     size = len(batch)
     readings = {column.kind: column.values(batch) for column in columns}
     sequence = {name: values for name, values in batch.fields.items() if name == SEQUENCE_FIELD}
@@ -101,14 +132,25 @@ def _entries(batch: Batch, columns: Sequence[WideColumn]) -> NDArray[Any]:
     rows["time"] = time_bits(batch)
     rows["column"] = WHOLE_ROW
     rows["row"] = (batch.file.astype(np.int64) << _LINE_BITS) | batch.line
-    rows["identity"] = hashed(
-        [instants, names_hash(batch.kind, kind_name), fields_hash(batch.fields | readings, size)]
-    )
+    kinds = names_hash(batch.kind, kind_name)
+    rows["identity"] = hashed([instants, kinds, fields_hash(batch.fields | readings, size)])
     if columns:
         rows["width"] = sum(values.present() for values in readings.values())
     else:
         rows["width"] = 1
     arrays = [rows]
+    identities = [rows["identity"]]
+    for names in field_sets:
+        if columns or not set(names) < set(batch.fields):
+            continue
+        stand_ins = rows.copy()
+        content = fields_hash({name: batch.fields[name] for name in names}, size)
+        stand_ins["identity"] = hashed([instants, kinds, content])
+        stand_ins["column"] = _STAND_IN
+        stand_ins["width"] = _STAND_IN_WIDTH
+        # Where the further cells are empty, the row or another stand-in has this identity already.
+        arrays.append(stand_ins.compress(np.all(stand_ins["identity"] != np.array(identities), axis=0)))
+        identities.append(stand_ins["identity"])
     for column in columns:
         values = readings[column.kind]
         content = fields_hash({"value": values, **sequence}, size)
@@ -125,25 +167,29 @@ def _marked(entries: NDArray[Any], *, within_files: bool) -> NDArray[Any]:
     An exception is a copied reading in an original row, or an original reading in a copied row.
     """
     # Sort equal records together, by file and line. Each gets the position of the first as its number.
-    entries = entries.take(np.lexsort((entries["row"], entries["identity"])))
+    # A file's stand-ins come first, so that all files number theirs alike.
+    keys = entries["row"], entries["column"] != _STAND_IN, entries["row"] >> _LINE_BITS, entries["identity"]
+    entries = entries.take(np.lexsort(keys))
     positions = np.arange(len(entries))
-    record_numbers = _first_equal(entries["identity"], entries["time"])
+    record_numbers = first_of_run(entries["identity"], entries["time"])
     if not within_files:
         # The n-th occurrence in one file is equal only to the n-th in another.
         files = entries["row"] >> _LINE_BITS
-        occurrence = positions - _first_equal(record_numbers, files)
+        occurrence = positions - first_of_run(record_numbers, files)
         record_numbers += occurrence
     # Among entries with one number, the one from the fullest row comes first, and is the original.
     order = np.lexsort((-entries["width"], record_numbers))
     entries = entries.take(order)
-    original = _first_equal(record_numbers[order])
+    original = first_of_run(record_numbers[order])
     is_copy = original != positions
+    in_fuller_row = entries["width"][original] > entries["width"]
+    is_record = entries["column"] != _STAND_IN
+    entries, is_copy, in_fuller_row = entries[is_record], is_copy[is_record], in_fuller_row[is_record]
     is_row = entries["column"] == WHOLE_ROW
     if is_row.all():
         return entries.compress(is_copy)
 
     rows, row_of = np.unique(entries["row"], return_inverse=True)
-    in_fuller_row = entries["width"][original] > entries["width"]
     # For each entry, count the readings of its row whose original is in a fuller row.
     readings_elsewhere = np.bincount(row_of[in_fuller_row], minlength=len(rows))[row_of]
     is_copied_row = np.zeros(len(rows), bool)
@@ -154,18 +200,11 @@ def _marked(entries: NDArray[Any], *, within_files: bool) -> NDArray[Any]:
     return entries.compress(np.where(is_row, in_copied_row, is_exception))
 
 
-def _first_equal(*columns: NDArray[Any]) -> Integers:
-    """For each position of sorted columns, the first one with the same values."""
-    changes: Mask = np.any([column != np.roll(column, 1) for column in columns], axis=0)
-    # Keep the positions at which a value changes, and carry each forward to the next change.
-    return np.maximum.accumulate(np.arange(len(changes)) * changes)
-
-
 def _bitmaps(entries: NDArray[Any]) -> Iterator[tuple[int, int, int]]:
     """Yield each file and column, with a bitmap of its lines."""
     entries = entries.take(np.lexsort((entries["column"], entries["row"] >> _LINE_BITS)))
     files, lines = np.divmod(entries["row"], 1 << _LINE_BITS)
-    group_starts = np.unique(_first_equal(files, entries["column"]))
+    group_starts = np.unique(first_of_run(files, entries["column"]))
     for start, end in pairwise([*group_starts, len(entries)]):
         byte_indexes, bit_indexes = np.divmod(lines[start:end], 8)
         bitmap = np.zeros(byte_indexes.max() + 1, np.uint8)
@@ -174,13 +213,10 @@ def _bitmaps(entries: NDArray[Any]) -> Iterator[tuple[int, int, int]]:
 
 
 def _as_copies(marked: dict[int, int]) -> Copies:
-    def packed(lines: int) -> bytes:
-        return pack_bitmap(lines.to_bytes(lines.bit_length() // 8 + 1, "little"))
-
     rows = affected = marked.pop(WHOLE_ROW, 0)
     columns = {}
     for column, differences in sorted(marked.items()):
         # A column's copies are the copied rows, with its exceptions flipped.
-        columns[column] = packed(rows ^ differences)
+        columns[column] = pack_lines(rows ^ differences)
         affected |= differences
-    return Copies(packed(rows), columns, count=affected.bit_count())
+    return Copies(pack_lines(rows), columns, count=affected.bit_count())

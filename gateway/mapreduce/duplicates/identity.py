@@ -125,6 +125,11 @@ def _compared(number: int, file: FileSplit, layout: Layout, labels: Collection[s
     return Compared(number, file, replace(row_layout, fields=tuple(fields)))
 
 
+def only_times(table: Compared) -> Compared:
+    """The table without its fields, for a pass that needs only devices, kinds and times."""
+    return table._replace(layout=replace(table.layout, fields=(), named=(), units={}))
+
+
 def _other_columns(layout: Layout) -> list[Field]:
     """The columns that have no role and are no fields."""
     places = {layout.device, layout.kind, layout.sequence, layout.t_gen, layout.unit}

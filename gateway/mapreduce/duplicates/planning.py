@@ -3,12 +3,15 @@
 `spans` finds where files overlap, and `comparison` which of the records there are copies, by the `identity`
 that an import uses too. Each file's layout then carries the lines to skip. `devices` finds the overlaps that
 only the user can decide.
+
+`repeats` finds the stretches of rows that a file repeats itself. That needs a pass over every file, and few
+files have any. So a job runs first, and is planned and run again only if its findings allow a repeat.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
@@ -16,20 +19,30 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from gateway.mapreduce.aggregates import Distinct, First, Last, Max, Min
+from gateway.mapreduce.compute.findings import Findings
 from gateway.mapreduce.compute.interval_files import check_intervals
 from gateway.mapreduce.data.errors import JobFailed
 from gateway.mapreduce.duplicates.comparison import find_copies
 from gateway.mapreduce.duplicates.devices import same_logger
 from gateway.mapreduce.duplicates.identity import compared_tables
 from gateway.mapreduce.duplicates.passes import Survey, Workspace, run_pass
+from gateway.mapreduce.duplicates.repeats import repeats_of
 from gateway.mapreduce.duplicates.spans import Overlap, find_overlap
 from gateway.mapreduce.inputs.same_instant import as_read
-from gateway.mapreduce.inputs.splits import AmbiguousFile, FileSplit, InputPlan, Inputs, plan_inputs
+from gateway.mapreduce.inputs.splits import (
+    AmbiguousFile,
+    FileSplit,
+    InputPlan,
+    Inputs,
+    Selection,
+    plan_inputs,
+)
 from gateway.mapreduce.loading.job_input import expected_input, usage_of
 from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, JobSource
 from gateway.mapreduce.model.operators import Grouping
 from gateway.mapreduce.model.query import ATTRIBUTES
+from gateway.mapreduce.output.copies import COUNT_ALL, COUNT_ONCE
 from underlay.data.tables.ambiguity import Choice
 from underlay.data.tables.checking.file_devices import device_column
 from underlay.data.tables.checking.series_rules import as_device
@@ -55,13 +68,83 @@ def plan_job(
     if not plan.is_compared:
         check_intervals(source, plan)
     rule = source.parameters.get(SAME_INSTANT_PARAMETER)
-    if plan.is_compared or rule == "keep":
-        return replace(plan, is_compared=True)
+    if rule == "keep":
+        return replace(plan, is_compared=True, has_marked_repeats=True)
+    if plan.is_compared:
+        return plan
     if len(plan.files) > 1 and not _adds_up_devices(source, expected.wanted):
         plan = replace(plan, files_are_devices=True)
-    if rule == "once" and all(file.layout.shape == "readings" for file in plan.files if file.layout):
-        return _mark_equal_readings(plan, expected.wanted, cluster)
+    if rule == "once" and has_only_readings(plan):
+        return mark_equal_readings(plan, _as_read(plan, expected.wanted), cluster)
     return mark_copies(plan, cluster, survey)
+
+
+def plan_again(
+    source: JobSource, plan: InputPlan, findings: Findings, cluster: Workspace | None = None
+) -> InputPlan | None:
+    """After a job has run, return the plan with which it must run again, if any. Raises JobFailed."""
+    if plan.has_marked_repeats or not may_have_repeats(load(source).source, findings):
+        return None
+    marked = plan_repeats(source, plan, cluster)
+    return marked if marked.files != plan.files else None
+
+
+def may_have_repeats(selection: Selection, findings: Findings) -> bool:
+    """Whether the selected records may include a stretch that their file repeats."""
+    if findings.repeated:
+        return True
+    # Events are not compared, so only their order tells. Bounds of time may hide the step back.
+    has_events = any(file.layout and file.layout.shape == "events" for file in findings.files)
+    has_bounds = (selection.since_s, selection.until_s) != (Selection().since_s, Selection().until_s)
+    return has_events and (findings.is_out_of_order or has_bounds)
+
+
+def plan_repeats(source: JobSource, plan: InputPlan, cluster: Workspace | None = None) -> InputPlan:
+    """`mark_repeats` for the result of `plan_job`. Raises AmbiguousFile if a repeat is doubtful."""
+    plan = mark_repeats(plan, cluster)
+    if plan.doubtful_repeat and SAME_INSTANT_PARAMETER not in source.parameters:
+        can_count_once = isinstance(load(source).operator, Grouping)
+        raise AmbiguousFile(plan.doubtful_repeat, [COUNT_ONCE, COUNT_ALL] if can_count_once else [COUNT_ALL])
+    return plan
+
+
+def mark_repeats(plan: InputPlan, cluster: Workspace | None = None) -> InputPlan:
+    """Mark the stretches of rows that a file repeats itself. Raises JobFailed.
+
+    If the files were compared with each other, that is done again without those rows.
+    """
+    if plan.has_marked_repeats:
+        return plan
+    plan = replace(plan, has_marked_repeats=True)
+    # Each table is prepared alone, so that all its columns count, even those that another table lacks.
+    tables = [
+        table._replace(number=number)
+        for number, (file, layout) in enumerate(zip(plan.files, plan.layouts, strict=True))
+        for table in compared_tables([file], [layout])
+    ]
+    if not tables:
+        return plan
+    with _workspace(plan, cluster) as workspace:
+        found = list(repeats_of(tables, workspace))
+    if not found:
+        return plan
+    layouts = list(plan.layouts)
+    doubts = []
+    for table, repeats in found:
+        layout = layouts[table.number]
+        assert layout is not None
+        layouts[table.number] = replace(layout, copies=Copies.of_lines(repeats.lines))
+        if repeats.differing:
+            earlier, later = repeats.differing
+            doubts.append(
+                f"{table.file.name} repeats a stretch of its rows, "
+                f"but line {later} has other values than line {earlier}"
+            )
+    was_compared = plan.is_compared
+    plan = _marked(replace(plan, layouts=tuple(layouts), doubtful_repeat=next(iter(doubts), "")), {})
+    if was_compared:
+        return mark_copies(replace(plan, is_compared=False, files_are_devices=True), cluster)
+    return replace(plan, is_compared=False)
 
 
 def mark_copies(plan: InputPlan, cluster: Workspace | None = None, survey: Survey | None = None) -> InputPlan:
@@ -72,7 +155,7 @@ def mark_copies(plan: InputPlan, cluster: Workspace | None = None, survey: Surve
     check_devices(plan, cluster)
     with _workspace(plan, cluster) as workspace:
         overlap = find_overlap(tables, survey or partial(run_pass, workspace=workspace))
-        return _marked(plan, find_copies(overlap, workspace))
+        return _marked(replace(plan, has_overlap=bool(overlap.tables)), find_copies(overlap, workspace))
 
 
 def check_devices(plan: InputPlan, cluster: Workspace | None = None) -> None:
@@ -110,30 +193,48 @@ def _adds_up_devices(source: JobSource, wanted: Wanted) -> bool:
     return not all(isinstance(column.aggregate, unaffected_by_copies) for column in operator.columns)
 
 
-def _mark_equal_readings(plan: InputPlan, wanted: Wanted, cluster: Workspace | None) -> InputPlan:
+def has_only_readings(plan: InputPlan) -> bool:
+    return all(file.layout.shape == "readings" for file in plan.files if file.layout)
+
+
+def mark_equal_readings(
+    plan: InputPlan, layouts: Sequence[Layout | None], cluster: Workspace | None = None
+) -> InputPlan:
+    """Mark all readings that are equal in `layouts`, even neighbours in one file. Raises JobFailed."""
     check_devices(plan, cluster)
+    everything = Overlap(compared_tables(plan.files, layouts))
+    with _workspace(plan, cluster) as workspace:
+        copies = find_copies(everything, workspace, within_files=True)
+    return _marked(replace(plan, has_marked_repeats=True), copies)
+
+
+def _as_read(plan: InputPlan, wanted: Wanted) -> list[Layout | None]:
     layouts: list[Layout | None] = []
     for file, layout in zip(plan.files, plan.layouts, strict=True):
         if layout and file.layout:
             layouts.append(as_read(layout, file.layout, wanted))
         else:
             layouts.append(None)
-    everything = Overlap(compared_tables(plan.files, layouts))
-    with _workspace(plan, cluster) as workspace:
-        return _marked(plan, find_copies(everything, workspace, within_files=True))
+    return layouts
 
 
 def _marked(plan: InputPlan, copies: dict[int, Copies]) -> InputPlan:
-    files = (_skipping(file, copies.get(number)) for number, file in enumerate(plan.files))
+    """Let each file skip its `copies`, and the repeats that its detected layout has."""
+    files = []
+    for number, (file, detected) in enumerate(zip(plan.files, plan.layouts, strict=True)):
+        skipped = copies.get(number)
+        if detected and detected.copies:
+            skipped = detected.copies.plus(skipped or Copies())
+        files.append(_skipping(file, skipped))
     return replace(plan, files=tuple(files), is_compared=True)
 
 
 def _skipping(file: FileSplit, copies: Copies | None) -> FileSplit:
     layout = file.layout
-    if not layout or not copies:
+    if not layout:
         return file
     # A record that has other cells of its row as fields, such as a depth, is a copy only with its row.
-    if not layout.wide or layout.named:
+    if copies and (not layout.wide or layout.named):
         copies = copies.of_rows()
     return replace(file, layout=replace(layout, copies=copies))
 

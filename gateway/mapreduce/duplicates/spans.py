@@ -11,12 +11,11 @@ from math import inf
 from typing import Any, NamedTuple
 
 import numpy as np
-from msgspec.structs import replace
 from numpy.typing import NDArray
 
 from gateway.mapreduce.columnar.batch import Doubles, Mask, Texts
 from gateway.mapreduce.columnar.cells import combinations
-from gateway.mapreduce.duplicates.identity import Compared
+from gateway.mapreduce.duplicates.identity import Compared, only_times
 from gateway.mapreduce.duplicates.passes import Survey, Task
 from gateway.observations.formats.reading import device_name, kind_name
 from underlay.data.tables.checking.profile import hashed, text_hashes
@@ -44,10 +43,7 @@ def find_overlap(tables: Sequence[Compared], survey: Survey) -> Overlap:
     if all(table.layout.device < 0 and not table.layout.native for table in tables):
         files_per_device = Counter(table.layout.device_name for table in tables)
         tables = [table for table in tables if files_per_device[table.layout.device_name] > 1]
-    without_fields = [
-        table._replace(layout=replace(table.layout, fields=(), named=(), units={})) for table in tables
-    ]
-    spans = _merged(survey(_spans_of, without_fields))
+    spans = _merged(survey(_spans_of, list(map(only_times, tables))))
 
     # Go through each series in the order of time, and count the open spans. The sort is stable, so at one
     # instant the starts come first.

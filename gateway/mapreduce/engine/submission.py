@@ -1,6 +1,6 @@
 """Validates a submitted job and creates its log entry.
 
-*Copies* are records that several input files share. The files are compared so that each such record counts
+*Copies* are records that the input has twice. The files are compared so that each such record counts
 once (`gateway.mapreduce.duplicates`).
 """
 
@@ -12,7 +12,7 @@ import msgspec
 
 from gateway.mapreduce.compute.isolation import drop_privileges
 from gateway.mapreduce.data.errors import JobFailed
-from gateway.mapreduce.duplicates.planning import plan_job
+from gateway.mapreduce.duplicates.planning import plan_job, plan_repeats
 from gateway.mapreduce.engine.job_state import JobLog
 from gateway.mapreduce.engine.messages import Submit
 from gateway.mapreduce.inputs.key_ranges import KeyRanges
@@ -62,7 +62,7 @@ def inspect_job(
     """Execute a job file and split its input files. This runs user code, so call it through `ctx.run`.
 
     With a `user`, the process must be a dedicated one, because it switches to that user. `is_urgent` means
-    that a client is waiting. An input of several large tables is then only
+    that a client is waiting. An input of large tables is then only
     validated; a later call examines and splits the files.
     """
     if not has_store and not submit.paths:
@@ -84,12 +84,13 @@ def inspect_job(
         splits = []
         if paths:
             plan = plan_inputs(paths, expected_input(submit.source))
-            is_slow = len(plan.tables) > 1 and plan.work_bytes > PROMPT_BYTES_MAX
+            is_slow = bool(plan.tables) and plan.work_bytes > PROMPT_BYTES_MAX
             split_later = is_urgent and is_slow
             if not split_later:
                 # `ctx.run` has closed uvloop's descriptors. A fork would close their numbers again.
                 plan = msgspec.structs.replace(plan, may_fork=False)
-                splits = split_files(plan_job(submit.source, plan), split_bytes)
+                plan = plan_repeats(submit.source, plan_job(submit.source, plan))
+                splits = split_files(plan, split_bytes)
     except JobFailed as error:
         return Loaded(number, str(error), bad_input=isinstance(error, BadFile))
     return Loaded(

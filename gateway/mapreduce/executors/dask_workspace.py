@@ -162,7 +162,7 @@ def _run_task(function: Callable[[Task], T], task: Task) -> tuple[T, bytes]:
         prefetch(task.split)
         task = task._replace(folder=Path(folder))
         (result,) = in_child(function, [task])
-        return result, task.output.read_bytes()
+        return result, task.output.read_bytes() if task.output.exists() else b""
 
 
 def _cut_out(extents: Sequence[Extent], done: tuple[object, bytes]) -> bytes:

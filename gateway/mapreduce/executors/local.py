@@ -20,7 +20,7 @@ from gateway.mapreduce.compute.tasks import (
     map_with_retries,
     reduce_task,
 )
-from gateway.mapreduce.duplicates.planning import plan_job
+from gateway.mapreduce.duplicates.planning import plan_again, plan_job
 from gateway.mapreduce.executors.limited import run_limited, run_maps
 from gateway.mapreduce.inputs.splits import SPLIT_BYTES, InputPlan, Inputs
 from gateway.mapreduce.inputs.units import Targets
@@ -45,8 +45,15 @@ def run_local(
     split_bytes: int | None = None,
 ) -> Result:
     """Run a job over files. Raises JobFailed."""
-    job = load(source)
     plan = plan_job(source, paths)
+    result = _run(source, plan, budget_bytes, split_bytes)
+    if result.findings and (without_repeats := plan_again(source, plan, result.findings)):
+        return _run(source, without_repeats, budget_bytes, split_bytes)
+    return result
+
+
+def _run(source: JobSource, plan: InputPlan, budget_bytes: int, split_bytes: int | None) -> Result:
+    job = load(source)
     splits = plan.splits(split_bytes or _split_bytes(source, plan))
     with temporary_folder("birdhouse-job-") as folder:
         scratch = DiskScratch(Path(folder), isolated=False)

@@ -28,7 +28,7 @@ from gateway.mapreduce.compute.tasks import (
 from gateway.mapreduce.data.errors import JobFailed
 from gateway.mapreduce.duplicates.identity import Compared
 from gateway.mapreduce.duplicates.passes import Task, tasks_within
-from gateway.mapreduce.duplicates.planning import plan_job
+from gateway.mapreduce.duplicates.planning import plan_again, plan_job
 from gateway.mapreduce.executors.dask_findings import findings_on_dask
 from gateway.mapreduce.executors.dask_reduce import MapResult, reduce_on_dask
 from gateway.mapreduce.executors.dask_workspace import DaskWorkspace, in_child, prefetch
@@ -107,6 +107,14 @@ class DaskExecutor:
         return plan_job(source, plan, self._workspace, partial(self._pass_with_maps, source, plan))
 
     def run(self, source: JobSource, plan: InputPlan) -> Result:
+        result = self._run(source, plan)
+        if result.findings and (
+            without_repeats := plan_again(source, plan, result.findings, self._workspace)
+        ):
+            return self._run(source, without_repeats)
+        return result
+
+    def _run(self, source: JobSource, plan: InputPlan) -> Result:
         splits = self._workspace.splits(plan.files)
         map_tasks: list[Any] = [None] * len(splits)
 

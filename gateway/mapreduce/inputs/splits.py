@@ -3,7 +3,7 @@
 Workers copy store splits to scratch space first. They read file splits in place (`compute.files`).
 
 A `Layout` says how a table is stored and what its columns mean (`underlay.data.tables.layout`). *Copies* are
-rows that another input file has too, and that readers skip (`gateway.mapreduce.duplicates`).
+rows that the input has twice, and that readers skip (`gateway.mapreduce.duplicates`).
 """
 
 from __future__ import annotations
@@ -306,6 +306,12 @@ class InputPlan(msgspec.Struct, frozen=True):
     """
     is_compared: bool = False
     """Whether `duplicates.planning` has marked the copies."""
+    has_overlap: bool = False
+    """Whether that search has found a series that several files have in one period."""
+    has_marked_repeats: bool = False
+    """Whether the copies include the stretches of rows that a file repeats itself."""
+    doubtful_repeat: str = ""
+    """Describes such a stretch that has some other values too. Its equal rows are marked."""
     may_fork: bool = True
     """Whether the search for copies may start processes."""
     read_paths: tuple[Path, ...] = ()
@@ -410,7 +416,7 @@ def split_files(
     )
     for split in splits:
         if len(msgspec.msgpack.encode(split)) > FRAME_BYTES_MAX - MESSAGE_BYTES_MAX:
-            problem = "has too many scattered copies of other files' rows for a network's workers"
+            problem = "has too many scattered copies of other rows for a network's workers"
             raise BadFile(problem, file=split.name, hint="use --executor local or dask")
     return splits
 

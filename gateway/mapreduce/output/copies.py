@@ -1,6 +1,7 @@
 """Reports the copies that were left out of an input, and the repeated readings that remain.
 
-A *copy* is a record that another input file has too (`gateway.mapreduce.duplicates`).
+A *copy* is a record that another input file has too, or a row of a stretch that its own file repeats
+(`gateway.mapreduce.duplicates`).
 """
 
 from __future__ import annotations
@@ -15,9 +16,15 @@ from gateway.mapreduce.inputs.splits import FileSplit
 from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, JobSource
 from gateway.mapreduce.model.operators import Grouping
+from underlay.data.tables.ambiguity import Choice
 from underlay.data.tables.survey import about_duplicates
 from underlay.diagnostics import Diagnostic
 from underlay.wording import abridged_list, counted
+
+COUNT_ONCE = Choice(
+    "equal readings count once, and all others count", parameters={SAME_INSTANT_PARAMETER: "once"}
+)
+COUNT_ALL = Choice("every row counts", parameters={SAME_INSTANT_PARAMETER: "keep"})
 
 
 def dropped_copies(splits: Sequence[FileSplit]) -> Iterator[Diagnostic]:
@@ -31,7 +38,7 @@ def dropped_copies(splits: Sequence[FileSplit]) -> Iterator[Diagnostic]:
         files = abridged_list(list(copies_by_file), 3)
         yield rules.COPIES_DROPPED(
             f"left out the copies in {rows} of {files}",
-            f"To count every copy in a job, use --set {SAME_INSTANT_PARAMETER}=keep.",
+            f"To count every copy in a job or a query, use --set {SAME_INSTANT_PARAMETER}=keep.",
         )
 
 

@@ -11,10 +11,9 @@ import shlex
 from collections.abc import Iterator
 from datetime import UTC, datetime
 from pathlib import Path
-from zoneinfo import ZoneInfo, available_timezones
 
 from gateway import rules
-from gateway.mapreduce.compute.conflicts import Place, conflicting_rows
+from gateway.mapreduce.compute.conflicts import Place, conflicting_pairs
 from gateway.mapreduce.compute.findings import Findings
 from gateway.mapreduce.compute.stored_series import about_kinds, aggregates_across_kinds
 from gateway.mapreduce.inputs.splits import AmbiguousFile, matcher
@@ -35,8 +34,8 @@ from underlay.data.tables.checking.series_rules import AS_EVENTS, as_device, dev
 from underlay.data.tables.columns.devices import may_name_devices
 from underlay.data.tables.detecting.headers import first_rows, has_rows
 from underlay.data.tables.layout import Layout
+from underlay.data.tables.parsing.repeated_hours import is_repeated_somewhere, may_be_local_time
 from underlay.data.tables.parsing.rows import time_cell
-from underlay.data.tables.parsing.times import PER_SECOND, moment_of
 from underlay.diagnostics import Diagnostic
 from underlay.wording import abridged_list, counted
 
@@ -96,17 +95,14 @@ def _file_devices(source: JobSource, findings: Findings) -> Iterator[Diagnostic]
 def _about_conflicts(source: JobSource, findings: Findings, keep_flag: str) -> Diagnostic:
     """Warn of two values at one instant. Raises AmbiguousFile if the user must separate them."""
     job = load(source)
-    count = f"{counted(findings.conflicting, 'reading')} at an instant that already has another value"
-    pair = None if SAME_INSTANT_PARAMETER in source.parameters else conflicting_rows(job, findings)
+    pair = None
+    if SAME_INSTANT_PARAMETER not in source.parameters:
+        pair = next(conflicting_pairs(job, findings), None)
     if not pair:
-        return CONFLICTS(f"{count}; all of them count")
+        return CONFLICTS(f"{_conflict_count(findings)}; all of them count")
     one, other = pair
     record = one.record
-    time = iso_time(datetime.fromtimestamp(record.t_event, UTC), job.timezone)
-    problem = (
-        f"the series {record.device!r}, {record.kind!r} has two values at {time} (in all, {count}):\n"
-        f"  {_row(one)}\n  {_row(other)}"
-    )
+    problem = describe_conflict(job, findings, one, other)
     hint = _candidates(one, other, pinned=bool(job.table.schema))
     if not hint:
         is_weighted = isinstance(job.operator, Grouping) and job.operator.time_weighted
@@ -123,7 +119,7 @@ def _about_conflicts(source: JobSource, findings: Findings, keep_flag: str) -> D
     if can_count_once and has_copies:
         remedy = f"To count all values but no copies, use --set {SAME_INSTANT_PARAMETER}=once"
     advice = f"{hint} {remedy}"
-    if _may_be_local_time(other) and _is_repeated_somewhere(record.t_event):
+    if _may_be_local_time(other) and is_repeated_somewhere(record.t_event):
         # The files are not the cause then, and `once` would drop the equal readings of the two hours.
         advice = (
             "The times have no zone, and this hour occurs twice where the clocks were put back that night. "
@@ -132,31 +128,32 @@ def _about_conflicts(source: JobSource, findings: Findings, keep_flag: str) -> D
         )
     layout = other.split.layout
     assert layout is not None
-    columns = [] if job.table.schema else _differing_columns(one, other)
+    columns = [] if job.table.schema else differing_columns(one, other)
     choices = [as_device(layout, [layout.names.index(name)]) for name in columns[:_CHOICES_MAX]]
     raise AmbiguousFile(f"{problem}\n{advice}", [*choices, AS_EVENTS])
+
+
+def describe_conflict(job: Job, findings: Findings, one: Place, other: Place) -> str:
+    """Name a series that has two values at one instant, and quote both rows."""
+    record = one.record
+    time = iso_time(datetime.fromtimestamp(record.t_event, UTC), job.timezone)
+    return (
+        f"the series {record.device!r}, {record.kind!r} has two values at {time} "
+        f"(in all, {_conflict_count(findings)}):\n  {_row(one)}\n  {_row(other)}"
+    )
+
+
+def _conflict_count(findings: Findings) -> str:
+    return f"{counted(findings.conflicting, 'reading')} at an instant that already has another value"
 
 
 def _may_be_local_time(place: Place) -> bool:
     """Whether a row's time is read as UTC only because neither it nor the user names a zone."""
     layout = place.split.layout
-    if not layout or layout.timezone or not place.cells:
+    if not layout or not place.cells:
         return False
     cell = " ".join(place.cells.get(layout.names[at], "") for at in layout.time)
-    try:
-        return layout.time_format not in PER_SECOND and moment_of(cell, layout.time_format).tzinfo is None
-    except ValueError:
-        return False
-
-
-def _is_repeated_somewhere(time_s: float) -> bool:
-    """Whether a local time, which was read as UTC, occurs twice in any zone."""
-    moment = datetime.fromtimestamp(time_s, UTC)
-    for zone in map(ZoneInfo, available_timezones()):
-        first = moment.replace(tzinfo=zone)
-        if first.replace(fold=1).timestamp() > first.timestamp():
-            return True
-    return False
+    return may_be_local_time(cell, layout)
 
 
 def _ignores_kinds(job: Job, usage: Usage) -> bool:
@@ -221,7 +218,7 @@ def _row(place: Place) -> str:
     return f"{place.split.name} line {place.line}: {row[:_ROW_CHARACTERS_MAX]!r}"
 
 
-def _differing_columns(one: Place, other: Place) -> list[str]:
+def differing_columns(one: Place, other: Place) -> list[str]:
     """What differs between two rows, apart from their values and the spelling of their times."""
     layout = other.split.layout
     assert layout is not None
@@ -245,7 +242,7 @@ def _differing_columns(one: Place, other: Place) -> list[str]:
 def _candidates(one: Place, other: Place, *, pinned: bool) -> str:
     """Name the columns, files or folders that could separate two rows."""
     layout = other.split.layout
-    columns = _differing_columns(one, other)
+    columns = differing_columns(one, other)
     candidates = []
     if layout and columns:
         option = shlex.quote(device_option(layout, [layout.names.index(columns[0])]))

@@ -26,6 +26,7 @@ from gateway.mapreduce.columnar.chunks import (
 from gateway.mapreduce.columnar.scan import OnSkipped
 from gateway.mapreduce.columnar.times import ask_times
 from gateway.mapreduce.output.parquet import literal
+from underlay.data.tables.checking.profile import surplus
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.parsing.cells import MISSING_WORDS
 from underlay.data.tables.parsing.rows import DASHES, aligned_cells, fitted, is_filler, skips_dashes
@@ -70,6 +71,13 @@ class CellTable:
 
     def has(self, cell: str, condition: str) -> bool:
         return bool(self.distinct(cell, condition, rows=1))
+
+    def shares_instants(self, layout: Layout) -> bool:
+        """Whether two rows of a file have the same cells for the time, the device and the kind."""
+        places = (*layout.time, layout.device, *layout.tags, layout.kind)
+        cells = ", ".join(f"c{at}" for at in places if at >= 0)
+        hashes = self._database.table(self._name).project(f"hash(file, {cells}) AS key").fetchnumpy()["key"]
+        return len(surplus(hashes)) > 0
 
     def replace(self, cell: str, replacements: Mapping[str, str | None]) -> None:
         pairs = [(old, new) for old, new in replacements.items() if old != new]

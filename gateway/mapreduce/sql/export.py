@@ -51,9 +51,11 @@ def export_source(selection: Selection, *, remainders: bool = False, file_units:
     return JobSource("sql", "sql.py", _JOB_FILE, parameters)
 
 
-def job_with_columns(since: str, until: str, remainders: bool = False, file_units: bool = False) -> Job:
+def job_with_columns(
+    since: str, until: str, remainders: bool = False, file_units: bool = False, kind: str = "*"
+) -> Job:
     """The export job. Clients name it in their job file, and so do those of release 0.10.0."""
-    selection = Selection(since_s=float(since), until_s=float(until))
+    selection = Selection(kind=kind, since_s=float(since), until_s=float(until))
     if file_units:  # each reading needs its row
         return Job(operator=_Export(remainders=False), source=selection, units="keep")
     return Job(operator=_ColumnExport(remainders=remainders), source=selection)

@@ -40,13 +40,17 @@ def source_of_files(
     *,
     names_files: bool,
     limit: BadRowsLimit,
-) -> list[Diagnostic]:
-    """Create `source`, with the columns of several files united by name. Raises InputError."""
+) -> tuple[list[Diagnostic], bool]:
+    """Create `source`, with the columns of several files united by name. Raises InputError.
+
+    Also returns whether a file may repeat rows that the plan has not marked.
+    """
     groups = _alike(plan, needs_dates=bool(options.time_format or options.schema) or selection != Selection())
     headings = dict.fromkeys(name for tables in groups for name in tables[0].layout.names)
     file_column = quoted(distinct_names([*headings, FILE_COLUMN])[-1])
     bad_rows = BadRows(plan.tables, limit)
     rows = 0
+    may_repeat = False
     selects: list[str] = []
     diagnostics: list[Diagnostic] = []
     of_columns: list[Diagnostic] = []
@@ -55,6 +59,8 @@ def source_of_files(
         rows += len(cells)
         condition = _condition(cells, tables[0], selection)
         layout = tables[0].layout
+        if layout.time and not plan.has_marked_repeats:
+            may_repeat = may_repeat or cells.shares_instants(layout)
         cast_columns = {
             at: casts[name].format(f"c{at}") for at, name in enumerate(layout.names) if name in casts
         }
@@ -71,7 +77,7 @@ def source_of_files(
     diagnostics = [*once_per_cause(diagnostics), *of_columns, *codes.diagnostics()]
     diagnostics += task_diagnostics(bad_rows.result(rows))
     database.execute(f"CREATE VIEW source AS {united(selects)}")
-    return diagnostics
+    return diagnostics, may_repeat
 
 
 def _alike(plan: InputPlan, *, needs_dates: bool) -> list[list[Table]]:

@@ -298,6 +298,10 @@ def _repeat_row(sheet, _random):
     sheet.rows.append(list(sheet.rows[-1]))
 
 
+def _append_download(sheet, _random):
+    sheet.rows += map(list, sheet.rows[len(sheet.rows) // 2 :])
+
+
 def _keep_rows(count):
     def vary(sheet, _random):
         del sheet.rows[count:]
@@ -366,6 +370,7 @@ FAMILIES = {
     "rows": {
         "newest first": _reverse,
         "repeated": _repeat_row,
+        "appended download": _append_download,
         "only one": _keep_rows(1),
         "blank line": _insert_row(lambda _: []),
         "headings again": _insert_row(lambda sheet: list(sheet.headings)),

@@ -19,6 +19,6 @@ Other questions:
 - Which open questions stop a job? `selection`. Which names does it get? `job_names`.
 - Under which names did an import by 0.3.0 store a table? `uncatalogued_names`.
 - How does a sensor read states, or a file without times? `replaying`.
-- Which lines does a job skip because another file has them? `copies`.
+- Which lines does a job skip because they repeat others? `copies`.
 - How is a problem of many files reported once? `causes`.
 """

@@ -1,4 +1,4 @@
-"""The lines of a table that readers skip, because another file has the same records.
+"""The lines of a table that readers skip, because earlier rows or another file have the same records.
 
 `gateway.mapreduce.duplicates` finds them.
 """
@@ -57,6 +57,25 @@ class Copies(msgspec.Struct, frozen=True, omit_defaults=True):
         """Only the rows that are copies as a whole."""
         return Copies(self.rows, count=int.from_bytes(_bitmap(self.rows)).bit_count())
 
+    @classmethod
+    def of_lines(cls, lines: NDArray[Any]) -> Copies:
+        """Whole rows, by their distinct lines. There must be at least one."""
+        import numpy as np  # noqa: PLC0415 (devices without a file do not need it)
+
+        is_copy = np.zeros(lines.max() + 1, bool)
+        is_copy[lines] = True
+        return cls(pack_bitmap(np.packbits(is_copy, bitorder="little").tobytes()), count=len(lines))
+
+    def plus(self, other: Copies) -> Copies:
+        """The copies of both, which must be in different lines."""
+
+        def united(column: int) -> bytes:
+            one, two = (_bitmap(copies.columns.get(column, copies.rows)) for copies in (self, other))
+            return pack_lines(int.from_bytes(one, "little") | int.from_bytes(two, "little"))
+
+        columns = {column: united(column) for column in sorted({*self.columns, *other.columns})}
+        return Copies(united(WHOLE_ROW), columns, self.count + other.count)
+
     def between(self, first_line: int, last_line: int) -> Copies:
         """Keep only the part of each bitmap that covers these lines."""
         start = first_line // 8
@@ -66,6 +85,11 @@ class Copies(msgspec.Struct, frozen=True, omit_defaults=True):
             return pack_bitmap(bytes(start) + _bitmap(packed)[start:end])
 
         return Copies(cut(self.rows), {at: cut(lines) for at, lines in self.columns.items()}, self.count)
+
+
+def pack_lines(lines: int) -> bytes:
+    """Compress a set of lines in which line `n` is bit `n`."""
+    return pack_bitmap(lines.to_bytes(lines.bit_length() // 8 + 1, "little"))
 
 
 def pack_bitmap(bitmap: bytes) -> bytes:

@@ -125,7 +125,7 @@ class Layout(msgspec.Struct, frozen=True, omit_defaults=True):
     header_rows: int = 1
     """How many lines were joined to give `names`."""
     copies: Copies | None = None
-    """What readers skip, because another file of the input has it too."""
+    """What readers skip, because earlier rows or another file of the input have it too."""
     total_lines: tuple[int, ...] = ()
     """The lines that hold totals of other lines, and are skipped. See `totals`."""
     is_set_apart: bool = False

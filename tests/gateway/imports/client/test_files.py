@@ -391,8 +391,8 @@ def test_one_refused_file_keeps_all_out_of_the_store(service, tmp_path, name, te
     assert not values(service, "refused")
 
 
-def test_rows_repeated_within_one_of_several_files_get_a_warning(tmp_path, caplog):
-    paths = [write(tmp_path / f"{n}.csv", HEADER + rows("box", range(3)) * n) for n in (1, 2)]
+def test_equal_neighbours_within_one_of_several_files_get_a_warning(tmp_path, caplog):
+    paths = [write(tmp_path / f"{n}.csv", HEADER + rows("box", sorted([0, 1, 2] * n))) for n in (1, 2)]
     import_files(paths, dry_run=True)
     assert "3 repeated readings" in caplog.text
 

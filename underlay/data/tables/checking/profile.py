@@ -48,6 +48,8 @@ Floats = NDArray[np.float64]
 Hashes = NDArray[np.uint64]
 Indexes = NDArray[np.intp]
 
+_FORWARD = 1
+_BACK = 2
 _COLUMNS: dict[str, tuple[np.ufunc, np.generic]] = {  # how each merges, and its value without readings
     "readings": (np.add, np.int64(0)),
     "first_s": (np.fmin, np.float64(np.inf)),
@@ -56,6 +58,7 @@ _COLUMNS: dict[str, tuple[np.ufunc, np.generic]] = {  # how each merges, and its
     "high": (np.fmax, np.float64(-np.inf)),
     "sentinels": (np.bitwise_or, np.uint32(0)),  # one bit for each of SENTINELS
     "suspect": (np.logical_or, np.False_),
+    "directions": (np.bitwise_or, np.uint8(0)),  # of the steps from one time to the next
 }
 ROW = np.dtype([(name, empty.dtype) for name, (_, empty) in _COLUMNS.items()], align=True)
 _EMPTY = np.array([tuple(empty for _, empty in _COLUMNS.values())], ROW)
@@ -77,8 +80,8 @@ class Coded(NamedTuple):
 class Profile:
     """One row of `table` for each series; `rows` finds it by the series' key.
 
-    No column but `suspect` depends on how readings are divided or ordered. A series with a shared instant is
-    always a suspect, and others may be.
+    Only `suspect` and `directions` depend on how readings are divided or ordered. A series with a shared
+    instant is always a suspect, and others may be.
     """
 
     def __init__(self) -> None:
@@ -99,13 +102,16 @@ class Profile:
         times_s = times_s[order]
         numbers = numbers[order]
         # Mark each time that does not exceed the previous one. The first of a series has no predecessor.
-        steps_back = times_s <= np.roll(times_s, 1)
-        steps_back[starts] = False
+        previous_s = np.roll(times_s, 1)
+        previous_s[starts] = nan
+        steps_back = times_s <= previous_s
+        directions = (times_s > previous_s) * np.uint8(_FORWARD) | (times_s < previous_s) * np.uint8(_BACK)
         sentinels = _extract_sentinels(numbers)
         columns: dict[str, Any] = {"first_s": times_s, "last_s": times_s, "low": numbers, "high": numbers}
         batch = np.zeros(len(present), ROW)
         batch["readings"] = counts[present]
-        for name, column in {**columns, "sentinels": sentinels, "suspect": steps_back}.items():
+        columns |= {"sentinels": sentinels, "suspect": steps_back, "directions": directions}
+        for name, column in columns.items():
             # Reduce each series' slice with the column's merge function.
             merge, _ = _COLUMNS[name]
             batch[name] = merge.reduceat(column, starts)
@@ -113,14 +119,15 @@ class Profile:
         return rows
 
     def add_groups(self, series: Coded, figures: Mapping[str, NDArray[Any]]) -> Indexes:
-        """Like `add`, for groups without a shared instant. `figures` has all columns but `suspect`."""
+        """Like `add`, for groups without a shared instant. `figures` lacks the columns about order."""
         rows: Indexes = self._rows_of(series.values)[series.codes]
         order = np.lexsort((figures["first_s"], rows))
         present, starts = np.unique(rows[order], return_index=True)
-        columns = {name: figures[name][order] for name in _COLUMNS if name != "suspect"}
+        columns = {name: figures[name][order] for name in _COLUMNS if name not in ("suspect", "directions")}
         # A group is suspect if it starts no later than the previous group of its series ends.
         columns["suspect"] = columns["first_s"] <= np.roll(columns["last_s"], 1)
         columns["suspect"][starts] = False
+        columns["directions"] = columns["suspect"] * np.uint8(_FORWARD | _BACK)
         batch = np.zeros(len(present), ROW)
         for name, column in columns.items():
             merge, _ = _COLUMNS[name]
@@ -139,6 +146,8 @@ class Profile:
         # Two parts of a series may share an instant if their spans of time overlap.
         overlaps = (current["first_s"] <= other["last_s"]) & (other["first_s"] <= current["last_s"])
         current["suspect"] |= overlaps
+        interleave = (current["first_s"] < other["last_s"]) & (other["first_s"] < current["last_s"])
+        current["directions"][interleave] = _FORWARD | _BACK
         for name, (merge, _) in _COLUMNS.items():
             self._buffer[name][rows] = merge(current[name], other[name])
 
@@ -148,6 +157,12 @@ class Profile:
         if len(known) > len(self._buffer):
             self._buffer = np.concatenate([self._buffer, _EMPTY.repeat(len(known))])
         return rows
+
+
+def turns(table: NDArray[Any]) -> NDArray[np.bool_]:
+    """For each row of a profile, whether the time of its series may go both forward and back."""
+    has_both: NDArray[np.bool_] = table["directions"] == _FORWARD | _BACK
+    return has_both
 
 
 def _stable_order(rows: Indexes) -> NDArray[Any]:

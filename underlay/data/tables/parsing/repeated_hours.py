@@ -7,13 +7,13 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator
-from datetime import datetime, timedelta, tzinfo
+from datetime import UTC, datetime, timedelta, tzinfo
 from functools import cache, lru_cache, partial
 from itertools import groupby, pairwise
 from math import inf
 from pathlib import Path
 from typing import NamedTuple
-from zoneinfo import ZoneInfo
+from zoneinfo import ZoneInfo, available_timezones
 
 from msgspec.structs import replace
 
@@ -21,7 +21,7 @@ from underlay.data import rules
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.blocks import Block, blocks, count_lines
 from underlay.data.tables.parsing.rows import aligned_cells, fitted, time_cell
-from underlay.data.tables.parsing.times import RepeatedTime, table_zone, time_parser
+from underlay.data.tables.parsing.times import PER_SECOND, RepeatedTime, moment_of, table_zone, time_parser
 from underlay.data.tables.parsing.zone_column import joins_zones
 
 _DAY_S = 86_400
@@ -273,3 +273,28 @@ def _rows_in(hours: list[int], line: int, data: bytes) -> Iterator[Block]:
             first_row = run[0]
             end_row = run[-1] + 1
             yield line + int(first_row), data[starts[first_row] : starts[end_row]]
+
+
+def may_be_local_time(cell: str, layout: Layout) -> bool:
+    """Whether a time is read as UTC only because neither it nor the user names a zone."""
+    if layout.timezone or layout.time_format in PER_SECOND:
+        return False
+    try:
+        return moment_of(cell, layout.time_format).tzinfo is None
+    except ValueError:
+        return False
+
+
+def is_repeated_somewhere(time_s: float) -> bool:
+    """Whether a local time, which was read as UTC, occurs twice in any zone."""
+    moment = datetime.fromtimestamp(time_s, UTC)
+    for zone in _all_zones():
+        first = moment.replace(tzinfo=zone)
+        if first.replace(fold=1).timestamp() > first.timestamp():
+            return True
+    return False
+
+
+@cache
+def _all_zones() -> list[ZoneInfo]:
+    return list(map(ZoneInfo, sorted(available_timezones())))

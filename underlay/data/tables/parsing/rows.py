@@ -245,10 +245,10 @@ def readings(
 
 
 def _rows_of(blocks: Iterable[Block], layout: Layout, on_bad: OnBadRow) -> Iterator[tuple[int, list[str]]]:
-    """The rows of all blocks, without copies. A wide table's copies are left out later, cell by cell."""
+    """The rows of all blocks, without copies. Copies of single cells are left out later."""
     rows = chain.from_iterable(aligned_cells(block, layout, on_bad) for block in blocks)
     copies = layout.copies
-    if not copies or layout.wide:
+    if not copies or (layout.wide and copies.columns):
         return rows
     return ((line, cells) for line, cells in rows if not copies.has(line))
 

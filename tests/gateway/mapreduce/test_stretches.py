@@ -1,0 +1,90 @@
+"""The rule for a stretch of rows that a table repeats."""
+
+from random import Random
+
+import numpy as np
+import pytest
+
+from gateway.mapreduce.duplicates import stretches
+from gateway.mapreduce.duplicates.stretches import find_repeats, row_type
+
+CLOCKS_GO_BACK_S = 1_761_444_000
+"""02:00 on 26 October 2025, read as UTC."""
+
+
+def repeats(rows, *, has_local_times=False, has_events=False):
+    """`rows` are a series, a time and cells. Their lines begin at 1."""
+    cells = len(rows[0]) - 2
+    table = np.array([(row[0], row[1], line, row[2:]) for line, row in enumerate(rows, 1)], row_type(cells))
+    found = find_repeats(
+        table[::-1].tobytes(), cells=cells, has_local_times=has_local_times, has_events=has_events
+    )
+    return sorted(found.lines.tolist()), found.differing
+
+
+def series(text):
+    """Parse rows such as `10:4,0`, which has the time 10, the cell 4 and an empty cell."""
+    return [(0, *map(int, row.replace(":", ",").split(","))) for row in text.split()]
+
+
+@pytest.mark.parametrize(
+    ("rows", "copies"),
+    [
+        pytest.param("1:1 2:2 3:4 2:2 3:4 4:3", [4, 5], id="an appended download"),
+        pytest.param("3:4 2:2 1:1 4:3 3:4 2:2", [5, 6], id="downloads with the newest row first"),
+        pytest.param("3:5 2:5 1:5 4:5 3:5 2:5", [5, 6], id="constant downloads with the newest row first"),
+        pytest.param("1:5 2:5 1:5 2:5 1:5 2:5", [3, 4, 5, 6], id="a constant table three times"),
+        pytest.param("1:1 2:2 3:3 2:2 3:3 4:4 3:3 4:4 5:5", [4, 5, 7, 8], id="a sliding window"),
+        pytest.param("1:1 2:2 4:4 1:1 2:2 3:3 4:4", [4, 5, 7], id="a download that fills a gap"),
+        pytest.param("1:1 2:2 2:2 1:1 2:2 2:2", [4, 5, 6], id="two tips in both downloads"),
+        pytest.param("1:1 2:2 1:1 2:2 2:2", [3, 4], id="a download that ends between two tips"),
+        pytest.param("1:1,0 2:2,0 3:3,0 2:2,7 3:3,7", [2, 3], id="the row with a further cell stays"),
+        pytest.param("1:1,7 2:1,7 1:1,8 2:1,8 1:1,7 2:1,7 3:1,7", [5, 6], id="one of two depths again"),
+        pytest.param("1:2 1:2 2:2 2:2 3:2", [], id="tips of a gauge"),
+        pytest.param("1:2 2:2 3:2 2:2 4:2", [], id="one late tip"),
+        pytest.param("1:2 2:2 3:2 2:2 4:2 5:2 6:2 5:2 7:2", [], id="two late tips"),
+        pytest.param("1:1 2:1 3:2 4:3 5:4 1:1 2:1 3:5 4:6 5:7", [], id="a clock that was reset"),
+        pytest.param("1:1,0 2:2,0 1:0,1 2:0,2", [], id="other columns"),
+    ],
+)
+def test_which_rows_are_copies(rows, copies):
+    assert repeats(series(rows)) == (copies, None)
+
+
+def test_a_stretch_with_a_corrected_value_is_doubtful_unless_it_has_events():
+    rows = series("1:1 2:2 3:3 4:4 2:2 3:3 4:9 5:5")
+    assert repeats(rows) == ([5, 6], (4, 7))
+    assert repeats(rows, has_events=True) == ([5, 6], None)
+
+
+@pytest.mark.parametrize(
+    ("days", "is_local", "copies"), [(0, True, []), (0, False, [3, 4]), (40, True, [3, 4])]
+)
+def test_the_hour_that_local_times_have_twice_is_no_repeat(days, is_local, copies):
+    rows = [(0, CLOCKS_GO_BACK_S + 86_400 * days + 60 * minute, 5) for minute in (0, 30, 0, 30, 60)]
+    assert repeats(rows, has_local_times=is_local) == (copies, None)
+
+
+@pytest.mark.sweep(5)
+def test_equal_events_in_random_order_all_stay(seed):
+    rng = Random(seed)
+    assert repeats([(0, rng.randrange(10), rng.choice([1, 2])) for _ in range(500)]) == ([], None)
+
+
+@pytest.mark.sweep(20)
+def test_appended_downloads_give_their_log(seed, monkeypatch):
+    monkeypatch.setattr(stretches, "_ROWS_MAX", 50)
+    rng = Random(seed)
+    log = [
+        (device, time_s, rng.choice([1, 1, 2]))
+        for time_s in range(60)
+        for device in range(3)
+        for _ in range(rng.choice([1, 1, 2]))
+    ]
+    order = rng.choice([lambda row: row[1], lambda row: -row[1], lambda row: row[:2]])
+    rows = []
+    for start, end in ((0, 20), (rng.randrange(19), 40), (rng.randrange(39), 60)):
+        rows += sorted((row for row in log if start <= row[1] < end), key=order)
+    copies, differing = repeats(rows)
+    assert sorted(row for line, row in enumerate(rows, 1) if line not in copies) == sorted(log)
+    assert differing is None
