@@ -80,6 +80,7 @@ _REFUSED = ("result became refusal",)
 _UNPLACED = 'or time = "arrival"'
 _TIMED_ITEMS = ("object: one recent item", "object: two recent items", "object: wrapped times")
 INTENDED: list[Intended] = [
+    Intended("Headings such as `0.5 m` are no row", ("readings",), _has("column: depths and no times")),
     Intended("A column of zones is applied", ("readings", "times", "warnings"), _has("column: zone")),
     Intended("A repeated stretch of rows counts once", ("readings",), _has("rows: appended download")),
     Intended("A credential in JSON is not stored", ("readings",), _lost_only_a_credential),
