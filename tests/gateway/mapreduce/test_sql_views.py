@@ -58,7 +58,9 @@ def test_a_table_without_times_is_read_except_for_its_bad_rows():
     assert "a.csv line 7: 4 columns" in outcome.diagnostics[0].message
 
 
-@pytest.mark.parametrize(("good", "bad", "problem"), [(200, 101, "more than 100"), (0, 2, "no other")])
+@pytest.mark.parametrize(
+    ("good", "bad", "problem"), [(200, 101, "101 bad rows in 301 lines"), (0, 2, "no other")]
+)
 def test_source_has_the_limit_of_jobs_on_bad_rows(good, bad, problem):
     text = "bird,eggs\n" + "wren,4\n" * good + "tit,1,2,3\n" * bad
     with pytest.raises(InputError, match=problem):
