@@ -94,13 +94,14 @@ def rows_of(job, data):
 def test_rewriting_a_job_changes_no_result(data, tmp_path, case):
     body, column, job, expected = CASES[case]
     plain = body.format(repr(column))
+    logged = "r.kind, r.value" if job == FILTERED else "r"  # only a selected kind settles the records
     functions = {
         "plain": f"def f(r): return {plain}",
         "moved": f"from moved_{case} import f",
         "computed": f"def f(r): return {body.format(f'{column.upper()!r}.lower()')}",
         "other_object": "class Site: kind = value = 1\n"
         f"def f(r, site=Site): return site.kind and site.value and ({plain})",
-        "logged": f"def f(r):\n    print(r.kind, r.value, r.device, r.fields['sky'])\n    return {plain}",
+        "logged": f"def f(r):\n    print({logged}, r.device, r.fields['sky'])\n    return {plain}",
     }
     path = tmp_path / "job.py"
     for form, function in functions.items():
@@ -122,6 +123,28 @@ def test_a_job_states_rows_or_readings(data, tmp_path, records, expected):
         assert [row["x"] for row in rows_of(str(path), data)] == [expected], condition
 
 
+@pytest.mark.parametrize("data", ["file", "store"], indirect=True)
+@pytest.mark.parametrize(
+    "job",
+    [
+        "value(lambda r: r.kind and r.fields['humidity']).aggregate(x=Sum())",
+        "value(lambda r: r.kind and r.fields['HUMIDITY'.lower()]).aggregate(x=Sum())",
+        "value(logged).aggregate(x=Sum())",
+        "where(lambda r: r.kind).aggregate(x=('humidity', Sum()))",
+        "aggregate(x=('humidity', Sum()), y=Sum())",
+    ],
+)
+def test_a_job_that_reads_columns_and_readings_stops(data, tmp_path, job):
+    path = tmp_path / "job.py"
+    path.write_text(
+        "from birdhouse import Observations, Sum\n"
+        "def logged(r):\n    print(r.kind)\n    return r.fields['humidity']\n"
+        f"job = Observations().{job}\n"
+    )
+    with pytest.raises(BirdhouseError, match=r'(?s)records="rows".*records="readings"'):
+        rows_of(str(path), data)
+
+
 POND = "time,device,Water Temp (°F),depth\n2024-05-01T00:00:00Z,p,50,3\n2024-05-01T01:00:00Z,p,68,4\n"
 METERS = (
     "time,device,kind,value,unit\n2024-05-01T00:00:00Z,m,power,500,W\n2024-05-01T00:00:00Z,n,power,2,kW\n"
@@ -136,7 +159,12 @@ WARM = "Observations('water_temp').where(lambda r: r.fields[{}] > 60).aggregate(
 HIDDEN = {
     "installed": (POND, "Observations().value(depth).aggregate(x=Sum())", 7),
     "wrapped": (POND, "Observations().value(lambda r: depth(r)).aggregate(x=Sum())", 7),
-    "only_logged": (POND, "Observations(device='p').value(logged).aggregate(x=Sum())", 4),
+    "only_logged": (POND, "Observations(device='p', records='readings').value(logged).aggregate(x=Sum())", 4),
+    "other_table": (
+        METERS,
+        "Observations(device='m').where(lambda r: not r.fields.get('depth') and r.kind).aggregate(x=Sum())",
+        500,
+    ),
     "computed_kind": (POND, "Observations('Water ' + 'Temp (°F)').aggregate(x=Sum())", 118),
     "fahrenheit": (POND, WARM.format("'Water ' + 'Temp'"), 68),
     "unrelated": (
@@ -197,7 +225,11 @@ def rows_after_advice(path, data):
     try:
         return rows_of(str(path), data)
     except BirdhouseError as error:
-        path.write_text(path.read_text() + str(error).split("`")[1])
+        text = path.read_text()
+        if 'records="rows"' in str(error):
+            path.write_text(text.replace("Observations()", 'Observations(records="rows")'))
+        else:
+            path.write_text(text + str(error).split("`")[1])
     return rows_of(str(path), data)
 
 
@@ -216,8 +248,16 @@ def test_hidden_names_and_kept_units_give_one_result(store, tmp_path, case, rout
 SPELLINGS = {
     "series": (PROBES, "('moisture').where(lambda r: r{}).key('device')", "sensor"),
     "device": (PROBES, "('moisture').where(lambda r: r.fields['sensor']).key(lambda r: r{})", ".device"),
-    "value": (POND, "(device='p').value(lambda r: r.fields['depth'] * (r{} or 0))", ".value"),
-    "kind": (POND, "(device='p').value(lambda r: r.fields['depth']).key(lambda r: r{})", ".kind"),
+    "value": (
+        POND,
+        "(device='p', records='readings').value(lambda r: r.fields['depth'] * (r{} or 0))",
+        ".value",
+    ),
+    "kind": (
+        POND,
+        "(device='p', records='readings').value(lambda r: r.fields['depth']).key(lambda r: r{})",
+        ".kind",
+    ),
     "length": (POND, "('water_temp').where(lambda r: r{}).value(lambda r: len(r.fields))", "depth"),
     "listed": (
         POND,

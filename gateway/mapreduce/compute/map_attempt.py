@@ -48,13 +48,13 @@ from gateway.mapreduce.compute.requests import SAMPLES_MAX, BadRecord, Mapped, M
 from gateway.mapreduce.compute.scratch import NO_RECORD, Scratch
 from gateway.mapreduce.compute.stored_series import StoredSeries
 from gateway.mapreduce.compute.unit_watch import UnitWatch
+from gateway.mapreduce.compute.user_calls import watched_collector
 from gateway.mapreduce.data.bad_rows_limit import BAD_ROWS_PARAMETER
 from gateway.mapreduce.data.counters import Counters
 from gateway.mapreduce.data.errors import JobFailed, describe_error
 from gateway.mapreduce.data.keys import BadKey
 from gateway.mapreduce.data.records import AnyRecord, Record
 from gateway.mapreduce.facts import Facts
-from gateway.mapreduce.inference import once_per_row
 from gateway.mapreduce.inputs.payload_units import Converter, unit_in_name
 from gateway.mapreduce.inputs.same_instant import distinct
 from gateway.mapreduce.inputs.split_file import unpacks_to
@@ -62,7 +62,7 @@ from gateway.mapreduce.inputs.splits import FOLLOWING, TABLES, BadFile, FileSpli
 from gateway.mapreduce.inputs.stored.imported_columns import RowView
 from gateway.mapreduce.inputs.stored.lookups import Lookups
 from gateway.mapreduce.inputs.stored.stored_view import StoredView
-from gateway.mapreduce.loading.usage import find_usage, may_only_read_columns, wanted_of
+from gateway.mapreduce.loading.usage import find_usage, wanted_of
 from gateway.mapreduce.model.getters import DeclaresUsage
 from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, Job, target_units
 from gateway.mapreduce.model.operators import Collector, Grouping, UserCodeError
@@ -103,8 +103,7 @@ class MapAttempt:
         self._globals = JobGlobals(order.job)
         self._convert = Converter((*target_units(order.job), *order.units))
         self._wanted = wanted = wanted_of(order.job, job)
-        self._may_need_rows = not job.records and may_only_read_columns(job.does, usage, wanted)
-        self._lookups = Lookups(wanted, states_records=bool(job.records))
+        self._lookups = Lookups(wanted, logged=usage.logged)
         self._view = StoredView(
             wanted,
             self._convert,
@@ -117,9 +116,7 @@ class MapAttempt:
         if job.rebuilds_rows and isinstance(order.given, str):
             with scratch.reading(order.given + TABLES) as file:
                 tables = msgspec.msgpack.decode(file.read(), type=list[ImportedTable])
-            self._lookups = Lookups(
-                wanted, [table.layout for table in tables], states_records=bool(job.records)
-            )
+            self._lookups = Lookups(wanted, [table.layout for table in tables], usage.logged)
             self._lookups.check_kinds(tables, job.imported)
             tables = [table for table in tables if table.devices]
             if tables or self._may_read_fields:
@@ -206,7 +203,11 @@ class MapAttempt:
     def _by_records(self) -> Mapped:
         counters = Counters()
         sample = Sample(self._operator)
-        collector = self._units.collector(sample.operator if self._order.checks else self._operator)
+        operator = sample.operator if self._order.checks else self._operator
+        if self._may_read_fields:
+            collector = self._units.collector(watched_collector(operator, self._lookups))
+        else:
+            collector = self._units.collector(operator.collector())
         with (
             suppress(_TooManyBadRecords),
             counters,
@@ -215,8 +216,6 @@ class MapAttempt:
         ):
             if _has_stored_readings(self._order.given):
                 records = self._series.watched(records)
-            if self._may_need_rows:
-                records = once_per_row(records, self._lookups)
             self._take_all(records, collector, counters)
         self._progress[0] = NO_RECORD  # a later crash is not caused by a record
         problem = sample.violation(self._order.job.file)
@@ -226,7 +225,7 @@ class MapAttempt:
 
     def _by_pieces(self, operator: TakesPieces, name: str) -> Mapped:
         counters = Counters()
-        collector = self._units.collector(self._operator)
+        collector = self._units.collector(self._operator.collector())
         batch_sizes = []
 
         def other_records() -> Iterator[AnyRecord]:

@@ -49,7 +49,7 @@ from gateway.mapreduce.model.directions import expects_radians, for_radians, is_
 from gateway.mapreduce.model.getters import DeclaresUsage, may_read_payloads
 from gateway.mapreduce.model.job import Job, JobSource, unit_rule
 from gateway.mapreduce.model.joining import NearestJoin
-from gateway.mapreduce.model.operators import Collector, Column, Field, Functions, Grouping, Operator
+from gateway.mapreduce.model.operators import Collector, Column, Field, Functions, Grouping
 from gateway.mapreduce.model.query import ATTRIBUTES, TIMED, VALUE
 from underlay.data.meaning import names_a_unit
 from underlay.data.tables.checking.units import heading_unit, units_as_read
@@ -118,10 +118,10 @@ class UnitWatch:
             return marked_readings(records)
         return marked_rows(records, layout, self._wanted.aggregated)
 
-    def collector(self, operator: Operator) -> Collector:
+    def collector(self, collector: Collector) -> Collector:
         if self.watches_keys:
-            return self._keys.watching(operator.collector())
-        return operator.collector()
+            return self._keys.watching(collector)
+        return collector
 
     def begin_file(self, file: FileSplit) -> None:
         self._keys.begin_file(file.layout, self._wanted.columns)

@@ -2,7 +2,7 @@
 
 - Which readings are selected? `bounds`, `row_kinds` and `same_instant`. Which storage keys? `key_ranges`.
 - How does a task get a split of the store? `split_file`.
-- How do stored records become rows again? `stored`, with `log_lines`.
+- How do stored records become rows again? `stored`.
 - What if a sensor has no value? `markers`.
 - Which units do readings get? `units`, `unit_evidence` and `payload_units`.
 - Which formats cause a warning? `intervals` and `levels`.

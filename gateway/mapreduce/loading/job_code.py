@@ -9,8 +9,29 @@ from contextlib import suppress
 from importlib.util import decode_source, find_spec, resolve_name
 from pathlib import Path
 
-from gateway.mapreduce.inputs.log_lines import LOG_FUNCTIONS
 from gateway.mapreduce.loading.job_modules import Module, attachment_of, is_installed, is_known
+
+LOG_FUNCTIONS = (
+    "print",
+    "pprint",
+    "debug",
+    "info",
+    "warn",
+    "warning",
+    "error",
+    "exception",
+    "log",
+    "critical",
+)
+"""A statement that only calls one of these is a log line. What it reads is no part of the job's plan."""
+
+
+class LogLine(ast.expr):
+    """Replaces a log line in a syntax tree, and keeps only the names of its attributes."""
+
+    def __init__(self, call: ast.AST) -> None:
+        super().__init__()
+        self.attributes = [node.attr for node in ast.walk(call) if isinstance(node, ast.Attribute)]
 
 
 def nodes_of(text: str, packages: frozenset[str]) -> list[ast.AST]:
@@ -112,7 +133,7 @@ def _without_logs(tree: ast.Module) -> ast.Module:
         match node:
             case ast.Expr(value=ast.Call(func=ast.Name(id=name) | ast.Attribute(attr=name))):
                 if name in LOG_FUNCTIONS and name not in defined:
-                    node.value = ast.Constant(None)
+                    node.value = LogLine(node.value)
     return tree
 
 

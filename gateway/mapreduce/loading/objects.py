@@ -25,7 +25,7 @@ import cloudpickle
 from gateway.mapreduce.data.bad_rows_limit import BAD_ROWS_PARAMETER
 from gateway.mapreduce.data.errors import OBJECT_FILE
 from gateway.mapreduce.inputs.bounds import BOUNDS
-from gateway.mapreduce.inputs.log_lines import log_offsets
+from gateway.mapreduce.loading.job_code import LOG_FUNCTIONS
 from gateway.mapreduce.loading.job_modules import Attachment, attach, folder_on_path, modules_in
 from gateway.mapreduce.loading.usage import find_wanted
 from gateway.mapreduce.model import query
@@ -57,9 +57,11 @@ def object_source(given: Job, parameters: dict[str, Plain]) -> JobSource:
         raise InputError(f"cannot be sent to workers: {error}", key="job", hint=hint) from error
     reads = f"[{', '.join(sorted(pickler.reads))}]"
     text = f"from {__name__} import job\nreads = lambda record: {reads}\n"
-    # Never called. It shows `usage` the functions that are pickled by name, and that a pickle hides code.
+    # Never called. It shows `usage` the functions that are pickled by name, what log lines read, and
+    # that a pickle hides code.
     imports = [f"from {module} import {name}; {name}" for module, name in sorted(pickler.imports)]
-    text += f"def pickled_by_name(): {'; '.join(imports) or 'pass'}\npickled_by_name\n"
+    log_line = f"print({', '.join(sorted(pickler.logged))})"
+    text += f"def pickled_by_name(): {'; '.join([*imports, log_line])}\npickled_by_name\n"
     attachment = _modules_beside_caller(pickler.modules)
     if attachment.modules:
         text += "from functools import partial\njob = partial(job, importer=__import__)\n"
@@ -89,6 +91,7 @@ class _Pickler(cloudpickle.Pickler):  # type: ignore[misc]
     def __init__(self, file: BytesIO) -> None:
         super().__init__(file)
         self.reads: set[str] = set()
+        self.logged: set[str] = set()
         self.imports: set[tuple[str, str]] = set()
         self.modules: set[str] = set()
 
@@ -100,6 +103,8 @@ class _Pickler(cloudpickle.Pickler):  # type: ignore[misc]
             self.modules.add(str(getattr(value, "__module__", "")))
             if isinstance(value, FunctionType):
                 self.reads.update(_reads(value.__code__, value.__globals__))
+                logged = _log_steps(value.__code__)
+                self.logged.update(f"record.{step.argval}" for step in logged if step.opname == "LOAD_ATTR")
                 self.imports.update(_imports(value))
             self.reads.update(_strings(_bound_values(value)))
         if type(value) in (attrgetter, FunctionType):
@@ -157,7 +162,8 @@ def _reads(code: CodeType, variables: dict[str, Any]) -> Iterator[str]:
     ["record[b'r'].fields['tag']", "'tag'", "record[b'r'].value"]
     """
     chain = ""  # attributes of a local variable, such as `record.fields.get`
-    steps = [step for step in dis.get_instructions(code) if step.offset not in log_offsets(code)]
+    logged = {step.offset for step in _log_steps(code)}
+    steps = [step for step in dis.get_instructions(code) if step.offset not in logged]
     for index, step in enumerate(steps):
         value = variables.get(step.argval) if step.opname == "LOAD_GLOBAL" else step.argval
         if step.opname in ("LOAD_ATTR", "LOAD_METHOD"):
@@ -186,6 +192,22 @@ def _reads(code: CodeType, variables: dict[str, Any]) -> Iterator[str]:
             variable = value[-1] if isinstance(value, tuple) else value  # one instruction may name two
             # As bytes, because `usage` takes any string for a possible name of a column or device.
             chain += f"[{str(variable).lstrip('.').encode()!r}]"
+
+
+def _log_steps(code: CodeType) -> list[dis.Instruction]:
+    """The instructions of the log lines, which are calls whose result is discarded."""
+    steps = list(dis.get_instructions(code))
+    logged = []
+    for end, step in enumerate(steps[:-1]):
+        call = step.positions
+        if not (step.opname.startswith("CALL") and steps[end + 1].opname == "POP_TOP" and call):
+            continue
+        for start, other in enumerate(steps[:end]):
+            at = other.positions
+            begins_call = at and (at.lineno, at.col_offset) == (call.lineno, call.col_offset)
+            if begins_call and other.opname != "LOAD_CONST" and other.argval in LOG_FUNCTIONS:
+                logged += steps[start:end]
+    return logged
 
 
 def _next_around(steps: list[dis.Instruction], index: int) -> dis.Instruction | None:

@@ -32,7 +32,7 @@ from gateway.mapreduce.aggregates.direction import MeanDirection
 from gateway.mapreduce.aggregates.time_weighted import TimeWeighted
 from gateway.mapreduce.data.errors import OBJECT_FILE
 from gateway.mapreduce.inputs.splits import Selection
-from gateway.mapreduce.loading.job_code import may_hide_lookups, nodes_of
+from gateway.mapreduce.loading.job_code import LogLine, may_hide_lookups, nodes_of
 from gateway.mapreduce.model.getters import (
     DeclaresUsage,
     Usage,
@@ -64,10 +64,12 @@ def wanted_of(source: JobSource, job: Job) -> Wanted:
         rows = job.records == "rows"
     if job.records == "readings":
         attributes = tuple(sorted({*attributes, "kind", "value"}))
+    has_open_records = wanted.has_open_records and not job.records and not job.counts_rows
     gaps = bool(job.filling and job.filling.time_weighted)
     return msgspec.structs.replace(
         wanted,
         rows=rows,
+        has_open_records=has_open_records,
         attributes=attributes,
         gaps=gaps,
         keeps_units=job.units == "keep",
@@ -112,6 +114,7 @@ def find_wanted(operator: Operator, selection: Selection, text: str, parameters:
         attributes |= {"device"}
 
     kinds = [selection.kind, *(side.selection.kind for side in sides_of(operator))]
+    selects_kinds = any(kind != "*" for kind in kinds)
     if "kind" in usage.attributes:  # its code may compare kinds with its parameters
         kinds += text_parameters
     devices = [selection.device]
@@ -134,8 +137,20 @@ def find_wanted(operator: Operator, selection: Selection, text: str, parameters:
     if user_functions(operator):
         may_read_others = usage.computes_field_names or usage.lists_fields or "kind" in usage.attributes
         is_complete = bool(columns or "value" in attributes) and not may_read_others
+    aggregated_fields = _names_of_fields(
+        getter for column in aggregated for getter in unwrapped(column.value)
+    )
+    # Without functions, a column that is only a key labels each reading, and is never added up twice.
+    adds_columns_and_values = bool(aggregated_fields) and "value" in attributes
+    reads_readings = (
+        usage.reads_readings
+        or bool(attributes_of(getters) & {"kind", "value"})
+        or "value" in {*columns, *words}
+    )
     return Wanted(
         is_complete=is_complete,
+        has_open_records=not selects_kinds and (bool(user_functions(operator)) or adds_columns_and_values),
+        may_only_read_columns="fields" in usage.attributes and not reads_readings,
         unread=tuple(role for role in ("sequence", "t_gen") if role not in attributes | usage.strings),
         # As with a column that it names, the job must not see a cell once for each reading of the row.
         rows=usage.selects_computed_fields and not uses_readings,
@@ -149,20 +164,10 @@ def find_wanted(operator: Operator, selection: Selection, text: str, parameters:
         words=tuple(sorted(words - {"value", ""})),
         attributes=tuple(name for name in Wanted().attributes if name in attributes),
         counts=bool(columns and aggregated) and only_counts,
-        aggregated=_names_of_fields(getter for column in aggregated for getter in unwrapped(column.value)),
+        aggregated=aggregated_fields,
         separable=_separable(operator, inspected),
         inspected=tuple(sorted(inspected)),
     )
-
-
-def may_only_read_columns(operator: Operator, usage: Usage, wanted: Wanted) -> bool:
-    """Whether the job gets readings only because of a `kind` or `value` that may not be a record's."""
-    if usage.reads_readings or wanted.kinds or not user_functions(operator):
-        return False
-    names = {"kind", "value"}
-    if names & attributes_of(getters_of(operator)) or "value" in (*wanted.inspected, *wanted.aggregated):
-        return False
-    return bool(names & usage.attributes)
 
 
 def fields_read_by(getter: object) -> tuple[str, ...]:
@@ -213,6 +218,7 @@ def _usage_of_code(text: str, packages: frozenset[str]) -> Usage:
     strings: set[str] = set()
     required: set[str] = set()
     optional: set[str] = set()
+    logged: set[str] = set()
     field_uses = [node for node in nodes if isinstance(node, ast.Attribute) and node.attr == "fields"]
     records = {ast.dump(node.value) for node in field_uses}
     reads_readings = lists_fields = False
@@ -241,6 +247,8 @@ def _usage_of_code(text: str, packages: frozenset[str]) -> Usage:
                 understood_field_uses += 1
             case ast.Constant(value=str(string)):
                 strings.add(string)
+            case LogLine():
+                logged.update(node.attributes)
     return Usage(
         attributes=frozenset(attributes),
         required_fields=tuple(sorted(required)),
@@ -252,6 +260,7 @@ def _usage_of_code(text: str, packages: frozenset[str]) -> Usage:
         may_read_fields=may_hide_lookups(text),
         lists_fields=lists_fields,
         reads_readings=reads_readings,
+        logged=frozenset(logged),
     )
 
 

@@ -39,6 +39,8 @@ class Usage:
     """Whether its own code could ask for a column. If not, the rest of a row need not be kept."""
     reads_readings: bool = False
     """Whether it reads `kind` or `value` of the variable whose `fields` it reads, which must be a record."""
+    logged: frozenset[str] = frozenset()
+    """The attributes in its log lines. The other fields leave those lines out."""
 
 
 @runtime_checkable
@@ -83,6 +85,11 @@ def user_functions(operator: Operator) -> list[object]:
     elif not isinstance(operator, Grouping):
         functions.append(operator)
     return [function for function in functions if not _is_built_in(function)]
+
+
+def has_user_code(getter: object) -> bool:
+    """Whether a getter or filter is the user's function, or calls one."""
+    return not all(map(_is_built_in, unwrapped(getter)))
 
 
 def attributes_of(getters: Iterable[object]) -> set[str]:

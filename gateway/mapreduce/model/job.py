@@ -86,7 +86,7 @@ class Job:
         units: `"convert"` gives the job each kind in one unit. With `"keep"`, each reading has the unit
             in which it was written.
         records: whether a table with a column for each kind gives a record for each of its `"rows"`, or for
-            each of its `"readings"`. By default, that follows from what the job reads.
+            each of its `"readings"`. A job must state it if it reads both columns and `kind` or `value`.
     """
 
     mapper: Mapper | None = None

@@ -1,10 +1,15 @@
 """Which records a job's code gets, and how often."""
 
+import re
+
 import pytest
 
 from gateway.mapreduce import Job, JobSource, Observations
 from gateway.mapreduce.api.job_runs import run
+from gateway.mapreduce.inputs.splits import BadFile
+from gateway.mapreduce.loading.objects import object_source
 from gateway.mapreduce.model.job import with_table
+from tests.gateway.mapreduce import table_jobs
 from tests.gateway.mapreduce.exports import export
 from underlay.data.tables.options import TableOptions
 
@@ -76,28 +81,109 @@ def test_an_export_is_mapped_once_if_its_unit_is_chosen(tmp_path):
     assert values_seen([path], parameters={"input.unit.power": "W"}) == [7, 3000]
 
 
+RAIN = """
+import copy, enum, logging, pickle, sys
+from birdhouse import Job
+class Site: kind = 'meadow'
+class Sky(enum.Enum): WET = 1
+def kind_of(thing): return thing.kind
+def mapper(record, sky=Sky.WET):
+    {statement}
+    yield 0, record.fields['rain']
+job = Job(mapper, lambda _, amounts: sum(amounts), {records})
+"""
+READS_READINGS = [
+    "assert record.kind",
+    "assert record.value is not None",
+    "print(record.kind)",
+    "logging.debug('%s', record.value)",
+    "sys.stderr.write(record.kind)",
+    "if record.fields['rain'] > 2: kind = record.kind",
+    "kind_of(record)",
+    "kind_of(copy.copy(record))",
+    "kind_of(pickle.loads(pickle.dumps(record)))",
+    "getattr(record, 'KIND'.lower())",
+    "try: 1 / (not kind_of(record))\n    except Exception: pass",
+]
+
+
+def rain(paths, statement, records="", *, as_object=False):
+    text = RAIN.format(statement=statement, records=records)
+    source = JobSource("j", "j.py", text)
+    if as_object:
+        variables = {"__name__": "__main__"}
+        exec(text, variables)
+        source = object_source(variables["job"], {})
+    ((_, total),) = run(source, "local", paths).result.rows()
+    return total
+
+
+@pytest.mark.parametrize("as_object", [False, True], ids=["file", "object"])
+@pytest.mark.parametrize("statement", READS_READINGS)
+def test_a_job_that_reads_columns_and_readings_must_state_its_records(tmp_path, statement, as_object):
+    paths = written(tmp_path, WEATHER)
+    with pytest.raises(BadFile, match="each row has several readings") as stop:
+        rain(paths, statement, as_object=as_object)
+    choices = re.findall(r'records="\w+"', str(stop.value))
+    assert [rain(paths, statement, choice, as_object=as_object) for choice in choices] == [6, 12]
+
+
 @pytest.mark.parametrize(
-    ("statement", "expected"),
+    "statement",
     [
-        ("kind_of(Site)", 6),
-        ("kind_of(Site); print(record)", 6),
-        ("logging.exception('%s', record.kind)", 6),
-        ("kind_of(record)", 12),
-        ("kind_of(copy.copy(record))", 12),
-        ("kind_of(pickle.loads(pickle.dumps(record)))", 12),
-        ("kind_of(Site); list(record.fields.values())", 12),
-        ("if record.fields['rain'] > 2: kind = record.kind", 12),
+        "pass",
+        "kind_of(Site)",
+        "assert sky.value",
+        "kind_of(Site); list(record.fields.values())",
+        "print(record, [record], record.device, record.fields)",
+        "assert record.device and record.t_event and copy.copy(record)",
     ],
 )
-def test_a_row_repeats_only_for_code_that_reads_its_readings(tmp_path, statement, expected):
-    text = (
-        "import copy, logging, pickle\nfrom birdhouse import Job\n"
-        "class Site: kind = 'meadow'\ndef kind_of(thing): return thing.kind\n"
-        f"def mapper(record):\n    {statement}\n    yield 0, record.fields['rain']\n"
-        "job = Job(mapper, lambda _, amounts: sum(amounts))"
-    )
-    outcome = run(JobSource("j", "j.py", text), "local", written(tmp_path, WEATHER))
-    assert list(outcome.result.rows()) == [(0, expected)]
+def test_a_job_that_reads_only_columns_gets_each_row_once(tmp_path, statement):
+    assert rain(written(tmp_path, WEATHER), statement) == 6
+
+
+@pytest.mark.parametrize("as_object", [False, True], ids=["file", "object"])
+@pytest.mark.parametrize("statement", ["assert record.kind", "print(record.kind, record.value)"])
+@pytest.mark.parametrize(
+    "table",
+    [
+        "time,rain\n2025-01-01T00:00Z,2.5\n2025-01-01T01:00Z,3.5\n",
+        "time,device,kind,value,rain\n2025-01-01T00:00Z,a,wind,7,2.5\n2025-01-01T01:00Z,a,wind,9,3.5\n",
+    ],
+    ids=["one column", "long"],
+)
+def test_rows_with_one_reading_need_no_records(tmp_path, table, statement, as_object):
+    assert rain(written(tmp_path, table), statement, as_object=as_object) == 6
+
+
+@pytest.mark.parametrize(
+    "job",
+    [
+        "Observations().aggregate(rain=('rain', Sum()), all=Sum())",
+        "Observations().where(lambda r: r.fields['rain'] > 1).aggregate(x=Sum())",
+        "Observations().where(lambda r: r.kind).aggregate(x=('rain', Sum()))",
+        "Observations().value(lambda r: r.kind and r.fields['RAIN'.lower()]).aggregate(x=Sum())",
+        "lambda name='rain': Observations().value(lambda r: r.kind and r.fields[name]).aggregate(x=Sum())",
+    ],
+)
+def test_a_query_that_mixes_columns_and_readings_stops(tmp_path, job):
+    with pytest.raises(BadFile, match='records="rows"'):
+        table_jobs.run(job, {}, written(tmp_path, WEATHER))
+
+
+@pytest.mark.parametrize(
+    ("job", "expected"),
+    [
+        ("Observations('temperature').where(lambda r: r.fields['rain'] > 1).aggregate(x=Sum())", [25]),
+        ("Observations().where(lambda r: r.kind == 'rain').aggregate(x=Sum())", [6]),
+        ("Observations().where(lambda r: r.fields.get('unit') or r.kind).aggregate(x=Sum())", [42]),
+        ("Observations().key('rain').aggregate(x=Max())", [11, 12, 13]),
+    ],
+)
+def test_a_query_with_one_meaning_needs_no_records(tmp_path, job, expected):
+    outcome = table_jobs.run(job, {}, written(tmp_path, WEATHER))
+    assert sorted(x for (x,) in table_jobs.totals(outcome)) == expected
 
 
 def test_invalid_choices_of_records_are_refused():

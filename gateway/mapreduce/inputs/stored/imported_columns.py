@@ -22,7 +22,7 @@ from gateway.mapreduce.data.records import Record
 from gateway.mapreduce.inputs.markers import is_gap_record
 from gateway.mapreduce.inputs.payload_units import Converter
 from gateway.mapreduce.inputs.split_file import observations_in
-from gateway.mapreduce.inputs.splits import BadFile, Selection
+from gateway.mapreduce.inputs.splits import BadFile, Selection, records_question
 from gateway.mapreduce.inputs.stored.imported_rows import Exported, RowBuilder, TableRow
 from gateway.mapreduce.inputs.stored.lookups import Lookups
 from gateway.mapreduce.inputs.stored.row_fields import Columns
@@ -32,7 +32,7 @@ from gateway.observations.formats.values import unit_of
 from gateway.observations.readings import is_event
 from gateway.storage.import_records.tables import ImportedTable
 from underlay.data.meaning import base_unit, unit_name
-from underlay.data.tables.columns.views import Wanted, needs_rows, unconverted, view
+from underlay.data.tables.columns.views import Wanted, must_state_records, needs_rows, unconverted, view
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.parsing.cells import EMPTY_CELLS, value_parser
 
@@ -101,6 +101,7 @@ class _TableView:
         self._wanted = wanted
         self._stored = stored
         self._layout = layout = view(table.layout, wanted)
+        self._must_state_records = must_state_records(table.layout, wanted)
         self._by_row = table.layout.wide and not layout.wide
         """Whether the job gets one record for a row that has a column for each kind."""
         self._columns = Columns(
@@ -144,6 +145,8 @@ class _TableView:
             return self._columns.parser(field)(row.cells[field.at])
 
         for record in self._with_named_cells(row, observations, takes, watch):
+            if self._must_state_records:  # only now is it certain that the job selects this table
+                raise records_question()
             yield self._columns.attached(record, cell)
 
     def _with_named_cells(

@@ -155,10 +155,12 @@ class ImportedNames(msgspec.Struct, frozen=True, omit_defaults=True):
         """Whether the job needs rebuilt rows. Aggregates of single columns do not need them."""
         if wanted.rows and self.has_wide_tables:
             return True
+        # Only a row shows whether such a job must state its records.
+        may_be_asked = wanted.has_open_records and not {"kind", "value"}.isdisjoint(wanted.attributes)
         for name in (*wanted.columns, *wanted.words):
             if name in self.row_columns:
                 return True
-            if name in self.kind_columns and name not in wanted.separable:
+            if name in self.kind_columns and (may_be_asked or name not in wanted.separable):
                 return True
         return False
 

@@ -5,112 +5,123 @@ The input is planned from the job's syntax (`usage`), which gives the columns an
 column on request (`row_fields`). But some names decide which records the job gets. The rule: if the plan
 would have been different with the name, the job stops and says which line to add.
 
-For example, take a table with the columns `time,temperature,humidity`, and two mappers:
+For example, take a table with the columns `time,temperature,humidity`, and this mapper:
 
-    yield record.kind, record.fields["humidity"]
-    yield getattr(record, "".join(("ki", "nd"))), record.fields["humidity"]
+    yield library.label(record), record.fields["humidity"]
 
-The first names `kind`, so it gets a record for each reading: two for each row. The second seems to read only
-a column, so it gets one record for each row, and its result would differ. It stops, and is told to add
-`reads = lambda record: [record.kind]`.
+It seems to read only a column, so it gets one record for each row. If the library reads `record.kind`, the
+job may have meant one record for each reading. It stops, and is told to state its `records`.
 
 Records report their lookups to the `on_*` methods. These only take notes, because the job's code could catch
-an exception. `check` raises it afterwards. Lookups by the engine or by a log line do not count, and only the
-call stack can tell those from the job's own (`is_used_by_job`).
+an exception. `check` raises it afterwards. The engine reads records too, so a lookup counts only during a
+call of a function from `watched`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from functools import lru_cache
-from inspect import currentframe
-from types import FrameType
-from typing import NamedTuple
-
-from msgspec.structs import replace
+from typing import Any
 
 from gateway.mapreduce.data.records import Record
-from gateway.mapreduce.inputs.log_lines import log_offsets
-from gateway.mapreduce.inputs.splits import BadFile
+from gateway.mapreduce.inputs.splits import BadFile, records_question
 from gateway.mapreduce.inputs.stored.imported_kinds import ImportedNames, imported_kinds
 from gateway.mapreduce.inputs.stored.stored_view import stored_kind
 from gateway.storage.import_records.tables import ImportedTable
 from underlay.data.tables.columns.event_logs import EVENT_KIND
-from underlay.data.tables.columns.views import Wanted, columns_called, needs_rows
+from underlay.data.tables.columns.views import Wanted, columns_called, has_record_choice, needs_rows
 from underlay.data.tables.layout import Field, Layout
 
-_ENGINE_PACKAGES = ("gateway.", "underlay.")
 _ROW_OR_READING = "whether a record is a row or a reading"
 _DEVICE_NAMES = "the names of the devices"
 _CACHED_NAMES_MAX = 1024
 
 
-class _Conflict(NamedTuple):
-    """A lookup that the plan did not foresee."""
-
-    expression: str
-    """What the job must state, such as `record.kind`."""
-    decision: str
-    """What it would have decided, in the words of the error message."""
-
-
 class Lookups:
-    """Watches one map task. `imported` has the layouts of all tables in the store."""
+    """Watches one map task.
 
-    def __init__(
-        self, wanted: Wanted, imported: Sequence[Layout] = (), *, states_records: bool = False
-    ) -> None:
-        self._states_records = states_records
+    `imported` has the layouts of all tables in the store. `logged` has the attributes in the job's log lines.
+    Reading those stops the job only if it must choose between rows and readings.
+    """
+
+    def __init__(self, wanted: Wanted, imported: Sequence[Layout] = (), logged: Collection[str] = ()) -> None:
+        self._logged = logged
+        self._is_in_job = False
         self._wanted = wanted
         self._imported = imported
         self._selects_tables = lru_cache(maxsize=_CACHED_NAMES_MAX)(self._would_select_tables)
-        self._conflict: _Conflict | None = None
-        """The first conflict. `check` reports it."""
+        self._error: BadFile | None = None
+        """The first lookup that the plan did not foresee. `check` reports it."""
         self._absent_heading = ""
         """Another table's column, sought in this record. Naming it would have skipped the record."""
         self._unlisted_column = ""
         """A column that was supplied on request. Had the job named it, `fields` would list it."""
-        self.lists_fields = False
+        self._lists_fields = False
         """Whether the job has counted a record's fields, or iterated over them."""
 
-    def deciding_attributes(self, layout: Layout) -> dict[str, str]:
-        """The attributes that the plan takes for unused, and what reading each would decide in this view."""
+    def watched(self, function: Callable[[Any], Any]) -> Callable[[Any], Any]:
+        """Wrap a function that runs the job's code on a record, so that its lookups count."""
+
+        def call(record: Any) -> Any:
+            self._is_in_job = True
+            try:
+                return function(record)
+            finally:
+                self._is_in_job = False
+
+        return call
+
+    def deciding_attributes(self, layout: Layout) -> list[str]:
+        """The attributes that the plan takes for unused, although reading them would change this view."""
         wanted = self._wanted
-        decisions = {}
+        names = []
         is_by_row = layout.kind_name in ("row", EVENT_KIND) and layout.kind < 0 and not layout.wide
-        if is_by_row and not self._states_records and any(field.numeric for field in layout.fields):
-            for name in ("kind", "value"):
-                reading_it = replace(wanted, rows=False, attributes=(*wanted.attributes, name))
-                if not needs_rows(layout.shape, reading_it, names_columns=True):
-                    decisions[name] = _ROW_OR_READING
-        named = (at for name in wanted.columns for at in columns_called(name, list(layout.names)))
-        if any(self._may_merge_series(layout, at) for at in named):
-            decisions["device"] = _DEVICE_NAMES
-        return {name: decision for name, decision in decisions.items() if name not in wanted.attributes}
+        if is_by_row and wanted.has_open_records and any(field.numeric for field in layout.fields):
+            names = ["kind"] if layout.kind_name == EVENT_KIND else ["kind", "value"]
+        if "device" not in wanted.attributes:
+            named = (at for name in wanted.columns for at in columns_called(name, list(layout.names)))
+            if any(self._may_merge_series(layout, at) for at in named):
+                names.append("device")
+        return names
 
-    def on_attribute(self, name: str, decision: str, caller: FrameType) -> None:
-        """`caller` has read one of the `deciding_attributes`."""
-        if not self._conflict and not _is_engine_frame(caller) and is_used_by_job():
-            self._conflict = _Conflict(f"record.{name}", decision)
+    def on_attribute(self, layout: Layout, name: str) -> None:
+        """One of the `deciding_attributes` was read. `layout` is the job's view."""
+        if self._error or not self._is_in_job:
+            return
+        if name != "device" and layout.kind_name == "row" and len(layout.fields) > 1:
+            self._error = records_question()
+        elif name not in self._logged and name not in self._wanted.attributes:
+            decision = _DEVICE_NAMES if name == "device" else _ROW_OR_READING
+            self._error = _unnamed(f"record.{name}", decision)
 
-    def on_listing(self, caller: FrameType) -> None:
-        """`caller` has counted a record's fields, or iterated over them."""
-        if not self.lists_fields and not _is_engine_frame(caller):
-            self.lists_fields = is_used_by_job()
+    def on_copy(self, layout: Layout) -> None:
+        """A record was copied. The copy reports nothing, and may be the object whose `kind` is read."""
+        for name in ("kind", "value"):
+            if name in self._wanted.attributes and name in self.deciding_attributes(layout):
+                self.on_attribute(layout, name)
+
+    def on_listing(self) -> None:
+        """A record's fields were counted, or iterated over."""
+        if self._is_in_job:
+            self._lists_fields = True
 
     def on_column(self, layout: Layout, field: Field) -> None:
-        """The job has asked for a column that its record did not have. `layout` is the job's view."""
+        """A column was asked for that the record did not have. `layout` is the job's view."""
+        if self._error or not self._is_in_job:
+            return
         wanted = self._wanted
-        if layout.wide and needs_rows(layout.shape, wanted, names_columns=True):
+        if has_record_choice(layout, wanted) and field.at != layout.unit:
+            self._error = records_question(f"the column {field.name!r} once for each of them")
+        elif layout.wide and needs_rows(layout.shape, wanted, names_columns=True):
             self.note_conflict(field.name, _ROW_OR_READING)
-        if not self._unlisted_column and field.name not in wanted.columns and is_used_by_job():
+        if not self._unlisted_column and self._is_unforeseen(field.name):
             self._unlisted_column = field.name
         if "device" in wanted.attributes and self._may_merge_series(layout, field.at):
             self.note_conflict(field.name, _DEVICE_NAMES)
 
     def on_absent(self, name: str) -> None:
-        """The job has asked for a name that neither its record nor the record's table has."""
-        if self._selects_tables(name) and is_used_by_job():
+        """A name was asked for that neither the record nor the record's table has."""
+        if self._is_unforeseen(name) and self._selects_tables(name):
             self._absent_heading = name
 
     def watch_absent_columns(
@@ -120,28 +131,20 @@ class Lookups:
         for record in records:
             self._absent_heading = ""
             yield record
-            if self._absent_heading and not self._conflict and matters(record):
-                self._conflict = _Conflict(
-                    _field_expression(self._absent_heading), "which tables the job reads"
-                )
+            if self._absent_heading and not self._error and matters(record):
+                self._error = _unnamed(_field_expression(self._absent_heading), "which tables the job reads")
 
     def note_conflict(self, name: str, decision: str) -> None:
         """Note that the column `name` changes a decision, unless the job has named it."""
-        if not self._conflict and name not in self._wanted.columns and is_used_by_job():
-            self._conflict = _Conflict(_field_expression(name), decision)
+        if not self._error and self._is_unforeseen(name):
+            self._error = _unnamed(_field_expression(name), decision)
 
     def check(self) -> None:
         """Raise BadFile if the job must state what it reads."""
-        if not self._conflict and self.lists_fields and self._unlisted_column:
-            expression = _field_expression(self._unlisted_column)
-            self._conflict = _Conflict(expression, "which fields a record lists")
-        if self._conflict:
-            expression, decision = self._conflict
-            raise BadFile(
-                f"the job reads {expression} without naming it, and that decides {decision}",
-                hint=f"add `reads = lambda record: [{expression}]` to the job's file or function, "
-                "and also list record.value and record.kind there if the job uses them",
-            )
+        if self._error:
+            raise self._error
+        if self._lists_fields and self._unlisted_column:
+            raise _unnamed(_field_expression(self._unlisted_column), "which fields a record lists")
 
     def check_kinds(self, tables: Sequence[ImportedTable], known: ImportedNames) -> None:
         """Raise BadFile if the job selects imported series by a name that the gateway did not see."""
@@ -152,6 +155,9 @@ class Lookups:
                     f"the job computes the kind {alias.name!r}, which an import stored as {alias.kind!r}",
                     hint=f"add `reads_kinds = [{alias.name!r}]` to the job's file",
                 )
+
+    def _is_unforeseen(self, column: str) -> bool:
+        return self._is_in_job and column not in self._wanted.columns
 
     def _may_merge_series(self, layout: Layout, at: int) -> bool:
         """Whether naming the column `at` could have kept it out of the devices' names."""
@@ -177,25 +183,9 @@ def _field_expression(name: str) -> str:
     return f"record.fields[{name!r}]"
 
 
-def _is_engine_frame(frame: FrameType) -> bool:
-    return str(frame.f_globals.get("__name__")).startswith(_ENGINE_PACKAGES)
-
-
-def is_used_by_job() -> bool:
-    """Whether the current lookup comes from the job's code, and not from a log line or the engine.
-
-    This walks the stack from the lookup outwards to the task. At least one frame on the way must be the
-    job's, and none of the job's frames may be evaluating the arguments of a log call (`log_lines`).
-    """
-    is_in_job = False
-    frame = currentframe()
-    while frame:
-        module = frame.f_globals.get("__name__", "")
-        if module.startswith("gateway.mapreduce.compute."):  # the task, which has called the job
-            break
-        if not _is_engine_frame(frame):
-            if frame.f_lasti in log_offsets(frame.f_code):
-                return False
-            is_in_job = True
-        frame = frame.f_back
-    return is_in_job
+def _unnamed(expression: str, decision: str) -> BadFile:
+    return BadFile(
+        f"the job reads {expression} without naming it, and that decides {decision}",
+        hint=f"add `reads = lambda record: [{expression}]` to the job's file or function, "
+        "and also list record.value and record.kind there if the job uses them",
+    )

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Callable
 from functools import lru_cache
 from typing import Any
@@ -30,8 +29,6 @@ class Columns:
         self._layout = layout
         self._viewed = viewed
         self.lookups = lookups
-        self.repeats_cells = viewed.wide and bool(viewed.named)
-        """Whether each reading of a row comes with the same named cells."""
         self._deciding = lookups.deciding_attributes(viewed)
         self._watching: Callable[[type], type[Record]] = lru_cache(self._subclass)
         self._called = lru_cache(maxsize=1024)(self._find)
@@ -60,13 +57,26 @@ class Columns:
 
     def _subclass(self, base: type[Record]) -> type[Record]:
         """A class that reports reads of the deciding attributes. Other records do not pay for that."""
+
+        def plain(record: Record) -> Record:
+            unwatched = object.__new__(base)
+            unwatched.__dict__ = vars(record)
+            return unwatched
+
+        def reduce(record: Record) -> tuple[Any, ...]:
+            self.lookups.on_copy(self._viewed)
+            return object.__new__, (base,), vars(record)
+
         members: dict[str, Any] = {name: self._property(base, name) for name in self._deciding}
-        members["__reduce__"] = lambda record: (object.__new__, (base,), vars(record))
+        members["__reduce__"] = reduce
+        # Printing a whole record does not count as reading its attributes.
+        members["__repr__"] = lambda record: repr(plain(record))
+        members["__str__"] = lambda record: str(plain(record))
         return type(base.__name__, (base,), members)
 
     def _property(self, base: type[Record], name: str) -> property:
         def read(record: Record) -> Any:
-            self.lookups.on_attribute(name, self._deciding[name], sys._getframe(1))
+            self.lookups.on_attribute(self._viewed, name)
             if name in vars(record):
                 return vars(record)[name]
             return getattr(base, name).__get__(record)  # a cached property
@@ -82,7 +92,7 @@ def _listing(method: Callable[[Any], Any]) -> Any:
     """Wrap a method of `dict` whose result depends on which columns the job names."""
 
     def reported(fields: RowFields) -> Any:
-        fields._columns.lookups.on_listing(sys._getframe(1))
+        fields._columns.lookups.on_listing()
         return method(fields)
 
     return reported
@@ -100,11 +110,6 @@ class RowFields(dict[str, Any]):
     items = _listing(dict.items)
     keys = _listing(dict.keys)
     values = _listing(dict.values)
-
-    @property
-    def shared_row(self) -> object | None:
-        """An object that identifies the row, if its other readings have the same named cells."""
-        return self._cells if self._columns.repeats_cells else None
 
     def __bool__(self) -> bool:
         return dict.__len__(self) > 0

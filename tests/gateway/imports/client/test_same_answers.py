@@ -165,7 +165,11 @@ def job_of(text):
         (WIDE, "Observations().key('Station').aggregate(r=('Rain', Sum()), t=('Temp', Max()))"),
         (WIDE, "Observations('rain').where(lambda r: r.fields['Station'] == '007').aggregate(s=Sum())"),
         (WIDE, "Observations().where(lambda r: (r.fields['Soil'] or 0) > 55).aggregate(n=Count())"),
-        (WIDE, "Observations().where(lambda r: r.kind != 'visit' or r.fields['Rain']).aggregate(n=Count())"),
+        (
+            WIDE,
+            "Observations(records='readings').where(lambda r: r.kind != 'visit' or r.fields['Rain'])"
+            ".aggregate(n=Count())",
+        ),
         (WIDE, "hourly value=Rain by=field_notes"),
         (WIDE, "hourly kind=rain by=Temp"),
         (WIDE, "count 'by=Station,Field notes' sum=Rain"),

@@ -63,6 +63,10 @@ class Wanted(msgspec.Struct, frozen=True):
     """The fields that its keys or its own code may read."""
     rows: bool = False
     """Whether it needs one record for each row in any case."""
+    has_open_records: bool = False
+    """Whether it could take rows or readings, because it neither states its `records` nor selects a kind."""
+    may_only_read_columns: bool = False
+    """Whether the `kind` and `value` in `attributes` may be those of another object, such as an Enum."""
     counts: bool = False
     """Whether the job only counts rows. It then treats them as events, whatever shape was detected."""
     compared_kinds: tuple[str, ...] = ()
@@ -133,15 +137,11 @@ def view(layout: Layout, wanted: Wanted) -> Layout:
         return layout
     if wanted.keeps_units:
         layout = unconverted(layout)
-    headings = [word for word in wanted.words if word in layout.names]
-    named: dict[str, Field] = {}
-    for name in (*wanted.columns, *headings):
-        column = find_column(layout, name)
-        if column:
-            named[name] = column
+    named = _named_columns(layout, wanted)
     if layout.wide:
+        tries_rows = _may_try_rows(layout, wanted) and _names_columns_and_readings(layout, wanted)
         layout = _with_column_units(layout, {field.at for field in named.values()})
-        if needs_rows(layout.shape, wanted, names_columns=bool(named)):
+        if tries_rows or needs_rows(layout.shape, wanted, names_columns=bool(named)):
             layout = _by_row(layout, wanted, named)
     unread = [role for role in wanted.unread if getattr(layout, role) >= 0]
     if layout.time and not wanted.time:
@@ -162,6 +162,41 @@ def view(layout: Layout, wanted: Wanted) -> Layout:
         # A named column replaces the field of that name, and leaves `named` so that it is not read twice.
         fields = tuple(named.pop(field.name, field) for field in layout.fields)
     return replace(layout, fields=tuple(map(typed, fields)), named=tuple(map(typed, named.values())))
+
+
+def has_record_choice(layout: Layout, wanted: Wanted) -> bool:
+    """Whether a row has several readings, and the job has not said which of the two it takes."""
+    return wanted.has_open_records and layout.wide and len(layout.fields) > 1
+
+
+def must_state_records(layout: Layout, wanted: Wanted) -> bool:
+    """Whether a job's text shows that it reads both a row's columns and a reading's kind or value."""
+    return _names_columns_and_readings(layout, wanted) and not _may_try_rows(layout, wanted)
+
+
+def _may_try_rows(layout: Layout, wanted: Wanted) -> bool:
+    """Whether the job can be given rows, because its task stops if it reads a record's kind or value."""
+    return wanted.may_only_read_columns and layout.shape != "events"
+
+
+def _names_columns_and_readings(layout: Layout, wanted: Wanted) -> bool:
+    if not has_record_choice(layout, wanted):
+        return False
+    # In an event log, `value` is a column of the row (`possible_values`).
+    names_value = "value" in wanted.attributes and layout.shape != "events"
+    if not names_value and "kind" not in wanted.attributes:
+        return False
+    return any(field.at != layout.unit for field in _named_columns(layout, wanted).values())
+
+
+def _named_columns(layout: Layout, wanted: Wanted) -> dict[str, Field]:
+    headings = [word for word in wanted.words if word in layout.names]
+    named: dict[str, Field] = {}
+    for name in (*wanted.columns, *headings):
+        column = find_column(layout, name)
+        if column:
+            named[name] = column
+    return named
 
 
 def _with_column_units(layout: Layout, places: set[int]) -> Layout:
