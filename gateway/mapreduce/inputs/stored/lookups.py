@@ -13,8 +13,8 @@ It seems to read only a column, so it gets one record for each row. If the libra
 job may have meant one record for each reading. It stops, and is told to state its `records`.
 
 Records report their lookups to the `on_*` methods. These only take notes, because the job's code could catch
-an exception. `check` raises it afterwards. The engine reads records too, so a lookup counts only during a
-call of a function from `watched`.
+an exception. The error is raised after the call, or by `check`. The engine reads records too, so a lookup
+counts only during a call of a function from `watched`.
 """
 
 from __future__ import annotations
@@ -68,6 +68,8 @@ class Lookups:
                 return function(record)
             finally:
                 self._is_in_job = False
+                if self._error:  # the rest of the split need not be read
+                    raise self._error
 
         return call
 
