@@ -114,7 +114,7 @@ def test_the_coordinator_converts_across_splits():
         assert (means(scene.result(state.id)), state.records) == ([1000], 12)
         answer = answers.JobState.of(state)
         assert [diagnostic.code for diagnostic in answer.diagnostics] == ["units-converted"]
-        assert answer.counters == {"readings that state a unit, of power in W": 12}
+        assert answer.counters == {}
         assert answer.result(()).counters == {}
     state = scene.finished(scene.submit(job(MEAN.replace('"power"', '"power", "m[1-9]"'))))
     assert (means(scene.result(state.id)), state.result(()).units) == ([1], {"mean": "kW"})
