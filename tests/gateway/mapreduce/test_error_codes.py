@@ -168,6 +168,12 @@ def test_a_schema_follows_the_rule_and_saves_what_is_kept():
         assert mean_and_codes(job_by_row, "rain", "rain", schema=schema)[0] == mean
 
 
+@pytest.mark.parametrize("route", ROUTES)
+def test_nan_among_the_missing_values_hides_no_other(route):
+    written(wide("rain", [1, -999, 2, -1]))
+    assert mean_and_codes(route, "rain", "rain", missing=("NaN", "rain=NaN", "-1")) == (1.5, ["error-code"])
+
+
 def test_only_numbers_can_be_kept():
     with pytest.raises(InputError, match="'ERR' is not a number"):
         layout_of(Path(written(wide("rain", [1]))), TableOptions(not_missing=("ERR",)))

@@ -74,7 +74,7 @@ def about_doubts(doubts: Sequence[Doubt]) -> Iterator[Diagnostic]:
     """The warning of a command that does not depend on the answer, or cannot apply it."""
     if doubts:
         words = ",".join(_words(doubts))
-        hint = f"Use --missing={words} to skip it, or --not-missing={words} to keep it."
+        hint = f"Use --missing {words} to skip it, or --not-missing {words} to keep it."
         yield rules.SENTINEL_VALUE(f"{_listed(doubts)} may be an error code or a reading", hint)
 
 

@@ -95,7 +95,7 @@ def value_parser(
     for word in layout.missing:
         with suppress(ValueError):
             missing_numbers.add(number_of(word))
-    missing_max = max(missing_numbers, default=-inf)
+    missing_max = max((number for number in missing_numbers if number >= -inf), default=-inf)  # not NaN
 
     def leave_out(number: float) -> Value:
         if code_log and number in codes:

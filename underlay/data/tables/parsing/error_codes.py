@@ -11,6 +11,7 @@ import re
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from functools import lru_cache
+from math import isfinite
 from typing import NamedTuple
 
 from underlay.data import rules
@@ -133,4 +134,5 @@ def _stated(words: tuple[str, ...]) -> Iterator[tuple[str, float]]:
     for word in words:
         name, _, number = word.rpartition("=")
         with suppress(ValueError):
-            yield key_of(name), float(number)
+            if isfinite(float(number)):
+                yield key_of(name), float(number)
