@@ -94,7 +94,7 @@ class NatFilter:
         begins a new connection, which may have the ports of a broken one.
         """
         nat = self.on(source, target, medium)
-        if nat is None:
+        if nat is None or not nat.applies_to(flow.sender, flow.to):
             return True
         if source != nat.inside:
             if now_s <= self._open_until_s.get((nat, flow), -inf):

@@ -178,6 +178,12 @@ class Nat(msgspec.Struct, frozen=True, cache_hash=True):
     """The table of the spec that asks for it."""
     medium: str = ""
     """The link or channel that it filters. Empty for all media between the two."""
+    local: tuple[str, ...] = ()
+    """In a Wi-Fi cell, all devices behind this NAT. The access point bridges the packets among them."""
+
+    def applies_to(self, sender: str, to: str) -> bool:
+        """Whether it filters the packets from one device to another, if they cross its hop."""
+        return sender not in self.local or to not in self.local
 
 
 class Fallback(msgspec.Struct, frozen=True):

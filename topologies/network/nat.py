@@ -2,14 +2,18 @@
 
 A NAT's outside is the end of its link that is fewer hops from a sink. If both ends are equally far, a class
 of links has no NAT there. A `[[link]]` then has its first device inside, where its `down` leads too.
+
+A Wi-Fi cell has one NAT for all its stations, so a packet between two devices behind it is not filtered.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import pairwise
 from math import inf
 from typing import NamedTuple
+
+from msgspec.structs import replace
 
 from topologies.network.roles import Roles
 from topologies.rules import specs as rules
@@ -56,7 +60,7 @@ def place_nats(links: Iterable[NatLink], network: Network, names: Roles) -> tupl
         udp_timeout_s = settings.nat_udp_timeout_s or UDP_TIMEOUT_S
         tcp_timeout_s = settings.nat_tcp_timeout_s or TCP_TIMEOUT_S
         nats.append(Nat(inside, outside, udp_timeout_s, tcp_timeout_s, table, medium))
-    return tuple(nats)
+    return tuple(_shared_in_cells(nats, network, to_sink))
 
 
 def assumed_timeouts(links: Iterable[NatLink]) -> Iterator[Diagnostic]:
@@ -67,6 +71,27 @@ def assumed_timeouts(links: Iterable[NatLink]) -> Iterator[Diagnostic]:
         if settings.nat_tcp_timeout_s is None:
             message = f"not set, so the NAT forgets an idle TCP connection after {TCP_TIMEOUT_S / 60:g} min"
             yield rules.NAT_TIMEOUT(message, key=f"{table}.nat_tcp_timeout_s")
+
+
+def _shared_in_cells(nats: Sequence[Nat], network: Network, to_sink: Mapping[str, float]) -> Iterator[Nat]:
+    """Give each NAT of a Wi-Fi cell the devices that are behind it."""
+    behind: dict[str, list[str]] = {}
+    for channel in network.channels:
+        insides = [nat.inside for nat in nats if nat.medium == channel.name]
+        if channel.stations and insides:
+            behind[channel.name] = _with_descendants([*channel.stations, *insides], network, to_sink)
+    for nat in nats:
+        yield replace(nat, local=tuple(name for name in behind.get(nat.medium, ()) if name != nat.outside))
+
+
+def _with_descendants(devices: Iterable[str], network: Network, to_sink: Mapping[str, float]) -> list[str]:
+    """The devices, and all that have a shortest path to a sink through one of them."""
+    neighbours, leaves = network.neighbours(), network.leaves
+    reached = set(devices)
+    for device in sorted(to_sink, key=to_sink.__getitem__):
+        if device in reached and device not in leaves:
+            reached.update(name for name in neighbours[device] if to_sink.get(name, inf) > to_sink[device])
+    return sorted(reached)
 
 
 def _on_first_media(network: Network) -> list[Nat]:
@@ -90,6 +115,7 @@ class Barriers:
         if self._router is None or client == server:
             return None
         for hop in pairwise(self._router.path(client, server) or ()):
-            if hop in self._inwards:
-                return self._inwards[hop]
+            nat = self._inwards.get(hop)
+            if nat is not None and nat.applies_to(client, server):
+                return nat
         return None

@@ -1,4 +1,4 @@
-"""Decides which access point repeats a Wi-Fi station's broadcast, and for whom. The fabrics transmit it.
+"""Decides which access point repeats a Wi-Fi station's frame, and for whom. The fabrics transmit it.
 
 A real station is associated with one access point. Here all of them receive its broadcast, so each other
 station is assigned to just one: the access point with the best working hops from the sender and to that
@@ -26,19 +26,28 @@ class Cell:
         return sender in self.stations and hearer in self._channel.access_points
 
     def served_by(self, access_point: str, sender: str, is_open: Callable[[str, str], bool]) -> list[str]:
-        """The stations for which an access point repeats a broadcast of `sender`.
+        """The stations for which an access point repeats a broadcast of `sender`."""
+        return [
+            station
+            for station in self._channel.stations
+            if self.access_point_between(sender, station, is_open) == access_point
+        ]
+
+    def access_point_between(
+        self, sender: str, station: str, is_open: Callable[[str, str], bool]
+    ) -> str | None:
+        """The access point that repeats one station's frames for another, or None if they share none.
 
         `is_open(source, target)` says whether the channel has that hop, and no fault cuts it.
         """
-        reached = [point for point in self._channel.access_points if is_open(sender, point)]
-        served = []
-        for station in self._channel.stations:
-            costs = {
-                point: self._cost(sender, point, station) for point in reached if is_open(point, station)
-            }
-            if station != sender and costs and min(costs, key=costs.__getitem__) == access_point:
-                served.append(station)
-        return served
+        if station == sender:
+            return None
+        shared = [
+            point
+            for point in self._channel.access_points
+            if is_open(sender, point) and is_open(point, station)
+        ]
+        return min(shared, key=lambda point: self._cost(sender, point, station), default=None)
 
     def _cost(self, sender: str, access_point: str, station: str) -> tuple[float, float]:
         """Orders access points by the planned loss of their worse hop, and then by their weaker signal."""

@@ -54,10 +54,12 @@ def test_a_stations_modem_delivers_nothing_for_the_others(architecture, runs):
 @pytest.mark.parametrize(
     "fabric", ["simulation", pytest.param("mininet", marks=[pytest.mark.emulation, pytest.mark.patient])]
 )
-@pytest.mark.parametrize("is_down", [False, True])
-def test_stations_reach_each_other_only_through_the_access_point(fabric, is_down, tmp_path):
+@pytest.mark.parametrize(
+    ("nat", "is_down"), [(False, False), (False, True), (True, False)], ids=["up", "down", "with NAT"]
+)
+def test_stations_reach_each_other_only_through_the_access_point(fabric, nat, is_down, tmp_path):
     spec = SITE | {
-        "channel": [CELL | {"loss_ratio": 0}],
+        "channel": [CELL | {"loss_ratio": 0, "nat": nat}],
         "architectures": ["local"],
         "variant": {"local": {"of": "offload", "options": {"at": "sensor", "result_to": "b"}}},
         "sensor": [{"kind": "temperature", "period_s": 1, "devices": "a"}],

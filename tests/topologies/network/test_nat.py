@@ -1,16 +1,20 @@
 """Where a spec's NATs are, what they do to each architecture, and how the answer says so."""
 
 import sys
+from itertools import pairwise
 
 import pytest
 from msgspec.structs import replace
 
 import birdhouse
+from topologies.network.nat import Barriers
 from topologies.network.plain import plain_topology
 from topologies.network.topology import build_topology
 from topologies.planning.building import build_experiment
 from topologies.planning.plan import build_plan
 from topologies.spec.reader import parse_spec, to_toml
+from underlay.nat import Flow, NatFilter
+from underlay.paths.routes import Router
 
 SITE = """
 duration_s = 16
@@ -60,6 +64,45 @@ def site(tmp_path):
 def test_the_outside_is_the_sinks_side(settings, inside_to_outside):
     nats = build_topology(spec_with(settings)).network.nats
     assert sorted((nat.inside, nat.outside) for nat in nats) == sorted(inside_to_outside.items())
+
+
+CELL = {"name": "air", "profile": "wifi-good", "members": ["ap", "a", "b"], "nat": True}
+
+
+@pytest.mark.parametrize(
+    ("keys", "client", "server", "is_blocked"),
+    [
+        pytest.param({}, "a", "b", False, id="two stations"),
+        pytest.param({}, "a", "probe", False, id="to a device behind a station"),
+        pytest.param({}, "probe", "a", False, id="from a device behind a station"),
+        pytest.param({}, "sink", "b", True, id="from the sink"),
+        pytest.param({}, "sink", "probe", True, id="from the sink to a device behind a station"),
+        pytest.param({}, "ap", "b", True, id="the access point is outside"),
+        pytest.param({}, "wired", "b", True, id="so is a device on its cable"),
+        pytest.param({}, "neighbour", "b", True, id="from another cell"),
+        pytest.param(
+            {"profile": "lte", "pairs": [["a", "ap"], ["b", "ap"]]},
+            "a",
+            "b",
+            True,
+            id="two customers of a carrier",
+        ),
+    ],
+)
+def test_a_cells_nat_filters_only_what_comes_from_outside(keys, client, server, is_blocked):
+    settings = {
+        "network": {"shape": "custom", "hub": "ap"},
+        "links": {},
+        "channel": [CELL | keys, CELL | {"name": "other", "members": ["ap", "neighbour"]}],
+        "link": [{"between": ["b", "probe"]}, {"between": ["ap", "wired"]}],
+    }
+    network = build_topology(spec_with(settings)).network
+    assert (Barriers(network).between(client, server) is not None) == is_blocked
+
+    nat = NatFilter([replace(nat, medium="") for nat in network.nats], lambda *_: None)
+    flow = Flow(client, server, source=1, target=2)
+    route = pairwise(Router(network).path(client, server))
+    assert all(nat.passes(*hop, flow, now_s=0) for hop in route) != is_blocked
 
 
 def test_a_plain_network_has_the_first_host_inside(tmp_path):

@@ -183,8 +183,9 @@ class ChannelHop(Hop):
         """Set a unicast frame's destination MAC address to the target's.
 
         A LoRaWAN gateway also receives uplinks addressed to other gateways, which its kernel would ignore.
+        A station's frame keeps its address, by which the access point finds the station to repeat it for.
         """
-        if frame[0] & _GROUP_BIT:
+        if frame[0] & _GROUP_BIT or self.repeater is not None:
             return frame
         return self.mac + frame[_MAC_BYTES:]
 
@@ -228,6 +229,7 @@ class SharedChannel:
         for transmitter in self.transmitters:
             transmitter.tap.transmitter = transmitter
         self.cell = Cell(channel, self._coverage)
+        self.station_by_mac = {hop.mac: hop.target for hop in self.hops if hop.target in self.cell.stations}
         for hop in self.hops:
             if self.cell.is_uplink(hop.source, hop.target):
                 hop.repeater = tap_at[channel.name, hop.target].transmitter
@@ -433,6 +435,9 @@ class Transmitter:
 
     def stations_for(self, frame: bytes, sender: str) -> frozenset[str]:
         """The stations for which this access point repeats a frame that it has received from `sender`."""
+        station = self._shared.station_by_mac.get(frame[:_MAC_BYTES])
+        if station is not None:
+            return frozenset([station])
         if not frame[0] & _GROUP_BIT or frame.startswith(_LINK_LOCAL_GROUPS):
             return frozenset()
         return frozenset(self._shared.cell.served_by(self.source, sender, self._shared.is_open))
@@ -444,7 +449,20 @@ class Transmitter:
     def _addressees(self, frame: bytes) -> list[ChannelHop]:
         if frame[0] & _GROUP_BIT:
             return [hop for hop in self.hops if not (hop.ends and hop.ends.receiver.asleep)]
-        return self._by_mac.get(frame[:_MAC_BYTES], [])
+        mac = frame[:_MAC_BYTES]
+        return self._by_mac.get(mac) or self._towards_station(mac)
+
+    def _towards_station(self, mac: bytes) -> list[ChannelHop]:
+        """The hop to the access point, for a frame that one station addresses to another.
+
+        Routes lead through the access point anyway. But Linux forwards no link-local packet.
+        """
+        shared = self._shared
+        station = shared.station_by_mac.get(mac)
+        if station is None or self.source not in shared.cell.stations:
+            return []
+        access_point = shared.cell.access_point_between(self.source, station, shared.is_open)
+        return [hop for hop in self.hops if hop.target == access_point]
 
     def _uplinks(self, target: str | None) -> list[ChannelHop]:
         """The hops to all gateways, if a frame for `target` is a LoRaWAN uplink."""

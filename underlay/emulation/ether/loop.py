@@ -245,7 +245,7 @@ class EtherLoop:
             self.set_alarm()
 
     def _repeat(self, access_point: Transmitter, frame: bytes, sender: str) -> None:
-        """Transmit a station's frame again, if it is a broadcast or multicast for other stations."""
+        """Transmit a station's frame again, if it is for other stations."""
         stations = access_point.stations_for(frame, sender)
         if stations:
             now_s = monotonic()

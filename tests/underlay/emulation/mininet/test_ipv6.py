@@ -9,6 +9,7 @@ from scapy.layers.inet6 import IPv6
 import birdhouse
 from tests.docs.manual import blocks
 from topologies.captures import analyse
+from underlay.ipv6 import link_local_of
 
 pytestmark = [pytest.mark.emulation, pytest.mark.patient]
 
@@ -21,14 +22,14 @@ group = socket.inet_pton(socket.AF_INET6, "ff02::fd")
 udp.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_JOIN_GROUP, group + bytes(4))
 listener = socket.create_server(("::", 9001), family=socket.AF_INET6)
 while True:
-    udp.sendto(b"%s", udp.recvfrom(99)[1][:2])
+    udp.sendto(b"%s", udp.recvfrom(99)[1])
 """
 ASK = """
 import socket, sys
 udp = socket.socket(socket.AF_INET6, socket.SOCK_DGRAM)
 udp.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_MULTICAST_LOOP, 0)
 udp.settimeout(1.5)
-udp.sendto(b"?", (sys.argv[1], 9000))
+udp.sendto(b"?", socket.getaddrinfo(sys.argv[1], 9000, socket.AF_INET6)[0][4])
 while True:
     print(udp.recv(99).decode())
 """
@@ -61,6 +62,26 @@ def test_names_multicast_and_limits_of_tcp_in_a_plain_network():
         assert answers(net, "a", "c") == []
         net.fault("restart", device="b")
         assert answers(net, "a", "c") == ["c"]
+
+
+def test_stations_reach_each_other_through_one_access_point():
+    spec = {
+        "ipv6": True,
+        "network": {"shape": "custom", "hub": "ap", "relays": ["porch"]},
+        "channel": [
+            {"name": "air", "profile": "wifi-good", "loss_ratio": 0, "members": ["ap", "porch", *"abc"]}
+        ],
+        "sensor": [{"kind": "temperature", "period_s": 1}],
+        "program": [echo_on("b", answer="b"), echo_on("c", answer="c") | {"name": "other"}],
+    }
+    with birdhouse.live(spec) as net:
+        link_local = link_local_of(net.status()["devices"]["b"]["ip"]) + "%a-eth0"
+        assert answers(net, "a", "b") == answers(net, "a", link_local) == ["b"]
+        assert answers(net, "a", "ff02::fd") == ["b", "c"]
+        net.fault("crash", device="ap")
+        assert answers(net, "a", link_local) == ["b"]
+        net.fault("crash", device="porch")
+        assert answers(net, "a", link_local) == []
 
 
 SEND_ONCE = """
