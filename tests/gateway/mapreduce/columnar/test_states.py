@@ -209,8 +209,8 @@ def test_a_batch_with_too_many_groups_for_the_budget_is_divided():
 
 
 def test_the_row_path_starts_again_if_duckdb_runs_out_of_memory(tmp_path, monkeypatch):
-    def exhausting(database, *arguments):
-        yield from scan(database, *arguments)
+    def exhausting(database, *arguments, **options):
+        yield from scan(database, *arguments, **options)
         database.execute("SET memory_limit = '8MB'; CREATE TABLE large AS FROM range(100_000_000)")
 
     monkeypatch.setattr(map_attempt, "scan", exhausting)
