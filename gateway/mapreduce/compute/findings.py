@@ -110,8 +110,8 @@ class Findings(msgspec.Struct):
     example_files: list[FileSplit] = []
     file_spans: dict[str, tuple[float, float]] = {}
     """The first and the last time of each device that is named after its file."""
-    is_out_of_order: bool = False
-    """Whether the time of a series may go both forward and back."""
+    has_unordered_events: bool = False
+    """Whether the input has events, and the time of a series may go both forward and back."""
 
     def add(self, repeats: Repeats) -> None:
         """Add what the next range of hashes has."""
@@ -177,7 +177,8 @@ class InputProfile:
         table = self._profile.table
         kinds = Coded.of([kind for _, kind in self._profile.rows])
         findings = Findings(self._files, self._tally, sorted(kinds.values), self._doubts(kinds))
-        findings.is_out_of_order = bool(turns(table).any())
+        has_events = any(file.layout and file.layout.shape == "events" for file in self._files)
+        findings.has_unordered_events = has_events and bool(turns(table).any())
         file_devices = {file.layout.device_name for file in self._files if file.layout}
         devices = (device for device, _ in self._profile.rows)
         spans = zip(devices, table["first_s"].tolist(), table["last_s"].tolist(), strict=True)

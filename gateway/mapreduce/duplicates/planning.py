@@ -91,12 +91,13 @@ def plan_again(
 
 def may_have_repeats(selection: Selection, findings: Findings) -> bool:
     """Whether the selected records may include a stretch that their file repeats."""
-    if findings.repeated:
+    # Events are not compared, so only their order tells.
+    if findings.repeated or findings.has_unordered_events:
         return True
-    # Events are not compared, so only their order tells. Bounds of time may hide the step back.
+    # Bounds of time may hide the step back.
     has_events = any(file.layout and file.layout.shape == "events" for file in findings.files)
     has_bounds = (selection.since_s, selection.until_s) != (Selection().since_s, Selection().until_s)
-    return has_events and (findings.is_out_of_order or has_bounds)
+    return has_events and has_bounds
 
 
 def plan_repeats(source: JobSource, plan: InputPlan, cluster: Workspace | None = None) -> InputPlan:
