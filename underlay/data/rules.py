@@ -4,7 +4,7 @@ from underlay.diagnostics import Rule
 
 ENCODING_GUESSED = Rule("encoding-guessed", "assumption", "The file is not UTF-8; its encoding was guessed.")
 COLUMN_GUESSED = Rule("column-guessed", "assumption", "The header does not identify the value or the kind.")
-HEADER_GUESSED = Rule("header-guessed", "assumption", "A line that is not read as a row may be one.")
+HEADER_GUESSED = Rule("header-guessed", "assumption", "A line at the top may be a header or a row of data.")
 TIME_COLUMN_GUESSED = Rule("time-column-guessed", "assumption", "Two columns could be the time, and differ.")
 TIME_FORMAT_GUESSED = Rule("time-format-guessed", "assumption", "The format of the times was guessed.")
 UTC_ASSUMED = Rule("utc-assumed", "assumption", "The times have no time zone and are read as UTC.")

@@ -201,7 +201,8 @@ def test_every_reader_skips_a_broken_line(reader, broken, monkeypatch):
     result = read(reader)
     assert result.exit_code == 0
     assert "log.txt line 2: it is not" in result.output
-    assert "next.txt line 4: it is not" in result.output
+    is_padding = not broken.strip(b"\0")
+    assert ("next.txt line 4: it is not" in result.output) != is_padding
 
 
 def test_a_file_may_begin_in_the_middle_of_a_line():
