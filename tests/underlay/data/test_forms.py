@@ -30,6 +30,7 @@ from tests.underlay.data.round_trip import checked_layouts
 from underlay.data.tables.detecting.detection import sniff
 from underlay.data.tables.opening.blocks import blocks, parts
 from underlay.data.tables.options import TableOptions
+from underlay.data.tables.parsing.error_codes import GENERAL_CODES
 from underlay.data.tables.parsing.rows import Reading, readings
 from underlay.errors import InputError
 
@@ -52,7 +53,7 @@ def read(data, part_bytes=1 << 20, **options):
 
 
 names = st.text("aöя屋 ,;\t\"'\n", max_size=5).map("x{}z".format)
-values = st.integers(-(10**6), 10**6).map(lambda n: n / 100)
+values = st.integers(-(10**6), 10**6).map(lambda n: n / 100).filter(lambda value: value not in GENERAL_CODES)
 tables = st.lists(
     st.tuples(names, st.sampled_from("th"), st.integers(T, T + 10**6), values), min_size=1, max_size=8
 )
