@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
-from itertools import repeat
+from itertools import islice, repeat
 from math import inf, nan
 from typing import Any
 
@@ -17,7 +17,7 @@ import numpy as np
 
 from gateway.imports.client.columns import FACTS
 from gateway.mapreduce.columnar.batch import WHOLE_LIMIT, Mask, Texts, Values, is_held
-from gateway.mapreduce.columnar.cells import Cells, text_of
+from gateway.mapreduce.columnar.cells import Cells
 from gateway.mapreduce.columnar.chunks import Chunk
 from gateway.mapreduce.columnar.readings import in_second_pass
 from gateway.mapreduce.columnar.times import ask_times
@@ -56,9 +56,9 @@ class ChunkCells:
         texts = [*texts, *(field.at for field in columns if field.at not in numeric)]
 
         # Request all columns and load them at once. `numbers` and `times` hold functions that fetch results.
-        self._cells = cells = Cells(database, chunk.rows, self.size)
+        cells = Cells(database, chunk.rows, self.size)
         text_columns = texts + numeric if keeps_values else texts
-        self._names = {at: cells.ask(text_of(at)) for at in text_columns}
+        self._fetch_texts = {at: cells.ask_texts(at) for at in text_columns}
         number_columns = [at for at in (layout.sequence, layout.t_gen, *numeric) if at >= 0]
         numbers = {at: cells.ask_numbers(at, layout.decimal) for at in number_columns}
         times = ask_times(cells, layout)
@@ -88,14 +88,14 @@ class ChunkCells:
         return self._is_empty_row | (self._filled[field] & ~self.values[field].present())
 
     def texts(self, at: int) -> Texts:
-        return self._cells.texts(self._names[at])
+        return self._fetch_texts[at]()
 
     def rows(self, rows: Integers, texts: dict[int, Texts]) -> Iterator[tuple[str, ...]]:
         """Return the cells of these rows. Columns that are not in `texts` are empty."""
-        columns: list[Iterable[str]] = [repeat("", len(rows)) for _ in self._layout.names]
+        columns: list[Iterable[str]] = [repeat("")] * len(self._layout.names)
         for at, column in texts.items():
             columns[at] = cells_at(column, rows)
-        return zip(*columns, strict=True)
+        return islice(zip(*columns, strict=False), len(rows))
 
     def _read_sequence(self, sequence: Values) -> None:
         numbers = sequence.numbers

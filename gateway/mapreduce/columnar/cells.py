@@ -12,19 +12,24 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Sequence
-from functools import cached_property, partial
+from functools import cache, cached_property, partial
 from math import nan
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, TypeVar
 
 import numpy as np
 
 from gateway.mapreduce.columnar.batch import NO_TEXT, Integers, Texts, Values
+
+T = TypeVar("T")
 
 INTEGERS = ("TINYINT", "SMALLINT", "INTEGER", "BIGINT", "UTINYINT", "USMALLINT", "UINTEGER", "UBIGINT")
 _FLOAT, _WHOLE, _TEXT = range(3)
 """The types of cell in a column of numbers."""
 _NAME = re.compile(r"\be\d+\b")
 """Matches the names that `Cells.named` gives: e0, e1 and so on."""
+_SEPARATE_COLUMNS_MAX = 32
+"""DuckDB's time to plan a query grows with the square of its expressions. So more columns of one type than
+this are *stacked*: they are read as one long column, with one set of expressions."""
 
 
 class Numbers(NamedTuple):
@@ -49,6 +54,11 @@ class Cells:
         self._of_numbers: list[str] = []
         self._of_other_cells: list[str] = []
         self._texts: dict[str, Texts] = {}
+        self._asked_texts: dict[int, None] = {}
+        self._asked_numbers: dict[tuple[str, str], dict[int, None]] = {}
+        """The columns of each type and decimal sign."""
+        self._fetch_texts: dict[int, Callable[[], Texts]] = {}
+        self._fetch_numbers: dict[tuple[int, str], Callable[[], Values]] = {}
 
     def first_texts(self, at: int, count: int) -> list[str]:
         """The cells of a column of text in the first rows, without the empty ones."""
@@ -58,12 +68,18 @@ class Cells:
         """Return the name under which an expression can be fetched."""
         return self._store(self.named(expression))
 
+    def ask_texts(self, at: int) -> Callable[[], Texts]:
+        """Return a function that fetches a column's cells as the row reader gets them."""
+        self._asked_texts[at] = None
+        return lambda: self._fetch_texts[at]()  # noqa: PLW0108 (`load` adds the entry)
+
     def ask_numbers(self, at: int, decimal: str) -> Callable[[], Values]:
         """Return a function that fetches a column's plain numbers, and the text of its other cells.
 
         An empty cell has neither.
         """
-        return self._ask_values(*self.numbers(at, decimal))
+        self._asked_numbers.setdefault((self.types[at], decimal), {})[at] = None
+        return lambda: self._fetch_numbers[at, decimal]()  # noqa: PLW0108 (`load` adds the entry)
 
     def numbers(self, at: int, decimal: str) -> Numbers:
         column = f"#{at + 1}"
@@ -119,6 +135,9 @@ class Cells:
         return query
 
     def load(self) -> None:
+        self._plan_texts(list(self._asked_texts))
+        for (_, decimal), columns in self._asked_numbers.items():
+            self._plan_numbers(list(columns), decimal)
         stored = ", ".join(f"{expression} as {name}" for expression, name in self._stored.items())
         ((size,),) = self.run(
             f"create or replace temp table chunk_cells as select {stored} from {self.query()}"
@@ -143,6 +162,34 @@ class Cells:
             else:
                 self._texts[name] = Texts([first or ""], constant(0, self.size))
         return self._texts[name]
+
+    def _plan_texts(self, columns: list[int]) -> None:
+        if len(columns) <= _SEPARATE_COLUMNS_MAX:
+            self._fetch_texts = {at: partial(self.texts, self.ask(text_of(at))) for at in columns}
+            return
+        texts = self._stacked(list(map(text_of, columns)), lambda cells: cells.ask_texts(0))
+        for n, at in enumerate(columns):
+            self._fetch_texts[at] = cache(partial(_texts_of_column, texts, n, len(columns)))
+
+    def _plan_numbers(self, columns: list[int], decimal: str) -> None:
+        if len(columns) <= _SEPARATE_COLUMNS_MAX:
+            for at in columns:
+                self._fetch_numbers[at, decimal] = self._ask_values(*self.numbers(at, decimal))
+            return
+        values = self._stacked([f"#{at + 1}" for at in columns], lambda cells: cells.ask_numbers(0, decimal))
+        for n, at in enumerate(columns):
+            self._fetch_numbers[at, decimal] = partial(_values_of_column, values, n, len(columns))
+
+    def _stacked(self, columns: list[str], ask: Callable[[Cells], Callable[[], T]]) -> T:
+        """Fetch the cells of several columns, row by row. Call it before this object's own table exists."""
+        self._rows.create_view("wide_rows")
+        rows = self._database.sql(f"select unnest([{', '.join(columns)}]) from wide_rows")
+        cells = Cells(self._database, rows, self.size * len(columns))
+        fetch = ask(cells)
+        cells.load()
+        fetched = fetch()
+        cells.close()
+        return fetched
 
     def _store(self, expression: str) -> str:
         return self._stored.setdefault(expression, f"s{len(self._stored)}")
@@ -199,6 +246,20 @@ class Cells:
 
     def run(self, statement: str, *parameters: str | None) -> Any:
         return self._database.execute(statement, parameters).fetchall()
+
+
+def _texts_of_column(stacked: Texts, number: int, width: int) -> Texts:
+    """One of `width` stacked columns, with a dictionary of only its own cells."""
+    used, codes = np.unique(stacked.codes[number::width], return_inverse=True)
+    if len(used) and used[0] == NO_TEXT:
+        used, codes = used[1:], codes + NO_TEXT
+    return Texts([stacked.values[code] for code in used.tolist()], codes.astype(np.int32))
+
+
+def _values_of_column(stacked: Values, number: int, width: int) -> Values:
+    rows = slice(number, None, width)
+    texts = _texts_of_column(stacked.texts, number, width)
+    return Values(stacked.numbers[rows].copy(), stacked.whole[rows].copy(), texts)
 
 
 def names_in(sql: str) -> list[str]:

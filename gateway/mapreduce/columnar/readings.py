@@ -28,7 +28,7 @@ from gateway.mapreduce.columnar.batch import (
     Values,
     is_held,
 )
-from gateway.mapreduce.columnar.cells import Cells, combinations, constant, text_of
+from gateway.mapreduce.columnar.cells import Cells, combinations, constant
 from gateway.mapreduce.columnar.chunks import Chunk, Stretch, copies_in, reading_errors
 from gateway.mapreduce.columnar.times import ask_times
 from gateway.mapreduce.inputs.splits import Selection, matcher
@@ -149,7 +149,7 @@ class Readings:
         loaded = dict.fromkeys([*fields, *layout.fields]) if layout.gaps else fields
         texts += [field.at for field in loaded if not _has_numbers(field)]
         numbers = [layout.sequence, layout.t_gen, *(field.at for field in loaded if _has_numbers(field))]
-        self._text_names = {at: cells.ask(text_of(at)) for at in texts if at >= 0}
+        self._fetch_texts = {at: cells.ask_texts(at) for at in texts if at >= 0}
         self._fetch_numbers = {at: cells.ask_numbers(at, layout.decimal) for at in numbers if at >= 0}
         fetch_times = ask_times(cells, layout)
         with reading_errors(self._stretches[0].table):
@@ -344,7 +344,7 @@ class Readings:
         return names_of(self._texts(at))
 
     def _texts(self, at: int) -> Texts:
-        return self._checked(self._cells.texts(self._text_names[at]))
+        return self._checked(self._fetch_texts[at]())
 
     def _checked(self, texts: Texts) -> Texts:
         """Mark rows with a carriage return as unusual, because the row reader changes line ends in a cell."""

@@ -7,6 +7,7 @@ DuckDB reads the *regular* rows itself. The others go to the *row reader*, which
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 
@@ -33,6 +34,9 @@ from underlay.data.tables.parsing.rows import DASHES, aligned_cells, fitted, is_
 from underlay.data.tables.parsing.times import RepeatedTime, time_parser
 
 _CHUNK_BYTES = 64 << 20
+_PART_COLUMNS = 128
+"""Each column needs a few queries, and DuckDB's time to plan one grows with the width of its table. So a
+wider table is divided into parts."""
 _GIVEN_ROWS = """(SELECT unnest(from_json(?, '[["VARCHAR"]]')) AS cells)"""
 """Rows that are passed as one JSON parameter."""
 
@@ -46,18 +50,36 @@ class CellTable:
     def __init__(self, database: Any, name: str) -> None:
         self._database = database
         self._name = name
-        self._joined = [name]
-        self.types = list(map(str, database.table(name).types))
+        table = database.table(name)
+        self.types = list(map(str, table.types))
+        self._parts = [name]
+        self._part_of = dict.fromkeys(table.columns, name)
+        if len(self.types) > _PART_COLUMNS:
+            self._divide(table.columns)
+        self._joined = list(self._parts)
+
+    def _divide(self, columns: list[str]) -> None:
+        self._parts = []
+        for first in range(0, len(columns), _PART_COLUMNS):
+            part, own_columns = f"{self._name}_part{first}", columns[first : first + _PART_COLUMNS]
+            self._database.execute(
+                f"CREATE TABLE {part} AS SELECT {', '.join(own_columns)} FROM {self._name}"
+            )
+            self._parts.append(part)
+            self._part_of |= dict.fromkeys(own_columns, part)
+        self._database.execute(f"DROP TABLE {self._name}")
 
     def __len__(self) -> int:
-        return len(self._database.table(self._name))
+        return len(self._database.table(self._parts[0]))
 
     def select(self, columns: list[str]) -> str:
         return f"SELECT {', '.join(columns)} FROM {' POSITIONAL JOIN '.join(self._joined)}"
 
     def distinct(self, cell: str, condition: str = "true", rows: int | None = None) -> list[str]:
         """The distinct cells of all rows that meet a condition, or of the first `rows` that do."""
-        selection = f"{cell} FROM {self._name} WHERE {cell} IS NOT NULL AND {condition}"
+        selection = (
+            f"{cell} FROM {self._rows_for(f'{cell} {condition}')} WHERE {cell} IS NOT NULL AND {condition}"
+        )
         if rows:
             query = f"SELECT {selection} LIMIT {rows}"
         else:
@@ -66,7 +88,8 @@ class CellTable:
 
     def grouped(self, key: str, figures: list[str]) -> list[tuple[Any, ...]]:
         """Each value of the expression `key`, with the aggregates `figures` of its rows."""
-        query = f"SELECT {key}, {', '.join(figures)} FROM {self._name} GROUP BY 1 ORDER BY 1"
+        columns = ", ".join([key, *figures])
+        query = f"SELECT {columns} FROM {self._rows_for(columns)} GROUP BY 1 ORDER BY 1"
         return list(self._database.execute(query).fetchall())
 
     def has(self, cell: str, condition: str) -> bool:
@@ -76,21 +99,24 @@ class CellTable:
         """Whether two rows of a file have the same cells for the time, the device and the kind."""
         places = (*layout.time, layout.device, *layout.tags, layout.kind)
         cells = ", ".join(f"c{at}" for at in places if at >= 0)
-        hashes = self._database.table(self._name).project(f"hash(file, {cells}) AS key").fetchnumpy()["key"]
+        key = f"hash(file, {cells})"
+        hashes = self._database.sql(f"SELECT {key} AS key FROM {self._rows_for(key)}").fetchnumpy()["key"]
         return len(surplus(hashes)) > 0
 
     def replace(self, cell: str, replacements: Mapping[str, str | None]) -> None:
         pairs = [(old, new) for old, new in replacements.items() if old != new]
         if pairs:
-            update = f"UPDATE {self._name} SET {cell} = cells[2] FROM {_GIVEN_ROWS} WHERE {cell} = cells[1]"
+            part = self._part_of[cell]
+            update = f"UPDATE {part} SET {cell} = cells[2] FROM {_GIVEN_ROWS} WHERE {cell} = cells[1]"
             self._database.execute(update, [json.dumps(pairs)])
 
     def add_times(self, layout: Layout) -> tuple[str, list[str]]:
         """Add a column with `layout.time` in Unix seconds. Returns its name, and the bad cells' errors."""
-        later = self._database.table(self._name).project("later").fetchnumpy()["later"]
+        rows = self._database.sql(f"FROM {' POSITIONAL JOIN '.join(self._parts)}")
+        later = rows.project("later").fetchnumpy()["later"]
         times_s: Doubles = np.empty(0)
         if len(later):
-            cells = Cells(self._database, self._database.table(self._name), len(later))
+            cells = Cells(self._database, rows, len(later))
             compute = ask_times(cells, layout)
             cells.load()
             times_s = np.array(compute(later))
@@ -115,8 +141,17 @@ class CellTable:
         self._database.register("undecided", {"place": np.flatnonzero(np.isnan(times_s))})
         time_columns = ", ".join(f"c{at}" for at in layout.time)
         text = f"concat_ws(' ', {time_columns})"
-        query = f"SELECT rowid, {text} FROM {self._name} WHERE rowid IN (FROM undecided)"
-        return list(self._database.execute(f"{query} AND {is_present(text)}").fetchall())
+        place = f"{self._part_of[f'c{layout.time[0]}']}.rowid"
+        rows = f"(SELECT {place} AS place, {text} AS text FROM {self._rows_for(text)})"
+        query = f"FROM {rows} WHERE place IN (FROM undecided) AND {is_present('text')}"
+        return list(self._database.execute(query).fetchall())
+
+    def _rows_for(self, sql: str) -> str:
+        """Join the parts that have the columns which some SQL names."""
+        parts = dict.fromkeys(
+            self._part_of[word] for word in re.findall(r"\w+", sql) if word in self._part_of
+        )
+        return " POSITIONAL JOIN ".join(parts or self._parts[:1])
 
 
 def is_present(cell: str) -> str:

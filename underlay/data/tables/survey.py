@@ -212,7 +212,7 @@ def sample_blocks(path: Path, layout: Layout, shared_by: int = 1) -> tuple[list[
     size_bytes = path.stat().st_size
     sampled = []
     probe_bytes = min(BLOCK_BYTES, size_bytes, PROBE_BYTES_PER_COLUMN * len(layout.names))
-    probes = PROBES // shared_by
+    probes = max(2, min(PROBES // shared_by, size_bytes // probe_bytes))  # More would overlap.
     for n in range(probes):
         start = (size_bytes - probe_bytes) * n // (probes - 1)
         for line, data in islice(blocks(path, layout, start, start + probe_bytes, layout.first_line), 1):

@@ -11,6 +11,7 @@ import pytest
 from msgspec.structs import replace
 
 from gateway.mapreduce import JobSource
+from gateway.mapreduce.columnar import cells
 from gateway.mapreduce.columnar.scan import Wanted, scan
 from gateway.mapreduce.compute import map_attempt, tasks
 from gateway.mapreduce.compute.files import records_of_file
@@ -105,7 +106,11 @@ def compare(database, splits, selection=None, budget_bytes=1 << 24):
 
 @pytest.mark.sweep(1)
 @pytest.mark.parametrize("case", range(CASES))
-def test_dirty_tables_give_the_records_and_bad_rows_of_the_row_reader(seed, case, database, tmp_path):
+def test_dirty_tables_give_the_records_and_bad_rows_of_the_row_reader(
+    seed, case, database, tmp_path, monkeypatch
+):
+    if case % 3 == 0:
+        monkeypatch.setattr(cells, "_SEPARATE_COLUMNS_MAX", 1)  # as if the table were very wide
     seed = CASES * seed + case
     rng = Random(f"splits {seed}")
     splits = divided(dirty_files(seed, tmp_path, database, damage=True), rng.choice([2500, 1 << 20]))

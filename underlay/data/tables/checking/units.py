@@ -321,9 +321,10 @@ def _unconverted(
     kinds = [layout.kind_name]
     if layout.wide:
         kinds = [field.name for field in layout.fields]
+    with_unit = dict(file_units)
     for kind in kinds:
         others = targets[kind].values()
-        if others and kind not in dict(file_units):
+        if others and kind not in with_unit:
             yield f"{kind or 'the value'} has no unit here, but is mixed with values in {min(others)}"
 
 

@@ -330,7 +330,7 @@ class _Table:
         if self._platform:
             return
         settled = self._settled_roles()
-        filled = [at for at in self.free if any(map(str.strip, self._sample[at])) or not self._sample[at]]
+        filled = {at for at in self.free if any(map(str.strip, self._sample[at])) or not self._sample[at]}
         for role in SPELLINGS:
             if role in settled:
                 continue
@@ -558,10 +558,11 @@ class _Table:
 
     def channel_clocks(self, fields: Sequence[Field]) -> Iterator[Diagnostic]:
         """Warn if there are more times between the columns of values, as with a clock for each channel."""
-        places = [field.at for field in fields]
+        places = {field.at for field in fields}
+        first, last = min(places, default=0), max(places, default=0)
         time = self.time[0]
         for at in self.guessable:
-            is_between = min(places) < at < max(places) and at not in places
+            is_between = first < at < last and at not in places
             cells = self._sample[at]
             if is_between and has_dates(cells) and not same_instants(cells, self._sample[time]):
                 hint = f"For those timed by {self._names[at]!r}, use --columns t_event={at + 1},KIND=NUMBER."

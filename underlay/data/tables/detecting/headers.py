@@ -201,5 +201,5 @@ def _is_other_header(cells: list[str], layout: Layout) -> bool:
     """Whether the row is a header with different columns. `with_sections` handles such headers later."""
     names = tuple(filter(None, map(name_of, cells)))
     # A set, because a buoy writes `MM` both above its months and for each missing value.
-    shared = {name for name in names if name in layout.names and not name.isdecimal()}
+    shared = {name for name in set(names).intersection(layout.names) if not name.isdecimal()}
     return len(shared) > 1 and names != tuple(filter(None, layout.names))

@@ -100,7 +100,7 @@ def schema_of(path: Path, layout: Layout, options: TableOptions) -> Schema:
         device=device,
         device_prefix=_matching_prefix(path, layout),
         kind=kind,
-        columns=tuple(_column_of(layout, at) for at in range(len(layout.names))),
+        columns=_columns_of(layout),
     )
 
 
@@ -256,8 +256,12 @@ def _is_time(cell: str, layout: Layout) -> bool:
     return False
 
 
-def _column_of(layout: Layout, at: int) -> Column:
-    field = next((field for field in layout.fields if field.at == at), None)
+def _columns_of(layout: Layout) -> tuple[Column, ...]:
+    fields = {field.at: field for field in reversed(layout.fields)}
+    return tuple(_column_of(layout, at, fields.get(at)) for at in range(len(layout.names)))
+
+
+def _column_of(layout: Layout, at: int, field: Field | None) -> Column:
     role, part = _role_of(layout, at, field)
     typed_field = field or layout.columns[at]
     column = Column(layout.names[at], role, _cell_type(layout, at, typed_field), typed_field.unit, part=part)

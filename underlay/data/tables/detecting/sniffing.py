@@ -45,6 +45,7 @@ from underlay.data.tables.schema import Column
 from underlay.errors import InputError
 from underlay.support.text import encoding_of, is_guess, is_wide
 
+COLUMNS_MAX = 20_000
 _TELLING_LINES = 20
 """A file is JSON lines if most of this many first lines are objects."""
 
@@ -223,6 +224,9 @@ def with_roles(
 
     `longer` lists the files that may have more rows than the sample `rows`.
     """
+    if len(layout.names) > COLUMNS_MAX:
+        problem = f"has {len(layout.names):,} columns, and the limit is {COLUMNS_MAX:,}"
+        raise InputError(problem, hint="write a row for each value, with the columns time, kind and value")
     options = replace(options, **partition_roles(path, layout, options))
     sample = [[row[at] for row in rows] for at in range(len(layout.names))]
     types = {}
