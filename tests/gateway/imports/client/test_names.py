@@ -127,7 +127,7 @@ def test_a_series_with_a_label_as_its_unit_is_continued(imports):
     inputs = InputFiles([path], TableOptions(), keep_conflicts=False, client=SimpleNamespace(request=request))
     fields = [(field.name, field.unit) for field in inputs.tables[0].layout.fields]
     assert fields == [("temperature", "inside"), ("temperature_outside", "")]
-    assert figures(hourly(path, kind="temperature_2").result.rows()) == [(2, 71)]
+    assert figures(hourly(path, kind="temperature_outside").result.rows()) == [(2, 71)]
 
 
 def test_two_spellings_of_a_kind_do_not_mix_their_units(imports):
