@@ -22,6 +22,7 @@ from gateway.observations.formats.reading import device_name, kind_name
 from gateway.observations.formats.values import in_base_unit, times_in, unit_field
 from gateway.observations.readings import decode_reading, is_event, notes_of, whole_value
 from gateway.observations.validation import UNNUMBERED
+from gateway.storage.import_records.tables import REMAINDER_KIND
 from gateway.storage.large_observations import stored_fingerprint, stored_observation, stored_time_s
 from underlay.data.meaning import base_unit, key_of, names_a_source, plain_names, unit_name
 from underlay.data.tables.columns.event_logs import names_a_detector
@@ -52,7 +53,7 @@ def is_imported_as(row: Observation, stored: Observation) -> bool:
 
     A file may also have a built-in sensor's reading in its decoded form.
     """
-    if says_the_same(row, stored, ignored=_further_columns(row, stored)):
+    if says_the_same(row, stored, ignored=further_columns(row, stored)):
         return True
     return _uncatalogued_contents(stored)[0] in _uncatalogued_contents(row)
 
@@ -91,9 +92,9 @@ def live_keys(live: Observation) -> list[bytes]:
     return [live.alternate_key(), identity_key]  # as in an experiment's sink
 
 
-def _further_columns(one: Observation, other: Observation) -> list[str]:
+def further_columns(one: Observation, other: Observation) -> list[str]:
     """The columns beside the value that one reading has in addition to all those of the other."""
-    if is_event(one.payload) or is_event(other.payload):
+    if one.kind == REMAINDER_KIND or is_event(one.payload) != is_event(other.payload):
         return []
     fewer, more = sorted((_columns(one), _columns(other)), key=len)
     if not fewer or not fewer < more or "value" in more - fewer:

@@ -18,7 +18,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from gateway.delivery.device_write import DeviceWrite
-from gateway.storage.identity import is_imported_as, own_keys
+from gateway.storage.identity import further_columns, is_imported_as, own_keys
 from gateway.storage.import_records.readings import Imported
 from gateway.storage.large_observations import (
     Manifest,
@@ -28,6 +28,7 @@ from gateway.storage.large_observations import (
 )
 from gateway.storage.script import Script
 from gateway.storage.series.block import Block, Coded
+from gateway.storage.series.reader import PAGE_KEYS, read_page
 from kv.limits import INLINE_BYTES_MAX
 
 BATCH_READINGS_MAX = 500
@@ -170,11 +171,28 @@ def _without_known(
     for item, import_keys, live_keys in elsewhere:
         keys = [key for key in import_keys if key in beside]
         keys += [key for key in live_keys if _is_same(item, beside.get(key))]
+        if not keys and _has_other_columns(item, usual.get(item.key)):
+            equal = yield from _equal_at_instant(write, item)
+            beside |= equal
+            keys = list(equal)[item.reading.copy :]
         if keys:
             known[keys[0]] = beside[keys[0]]
         else:
             missing.append(item)
     return missing
+
+
+def _has_other_columns(item: Item, value: bytes | None) -> bool:
+    stored = stored_observation(value)
+    return stored is not None and bool(further_columns(item.reading.observation, stored))
+
+
+def _equal_at_instant(write: DeviceWrite, item: Item) -> Script[dict[bytes, bytes]]:
+    """The stored copies of a reading that has further columns, or lacks some. Their keys have other hashes."""
+    page = yield from read_page(item.key, item.key + b"\xff", has_blocks=True)
+    values = yield from write.read(list(page.entries(PAGE_KEYS)))
+    first_copy = msgspec.structs.replace(item, reading=Imported(item.reading.observation))
+    return {key: values[key] for key in sorted(values) if _is_same(first_copy, values[key])}
 
 
 def _live_keys(item: Item) -> list[bytes]:

@@ -137,6 +137,17 @@ def test_a_further_column_makes_no_further_reading_but_a_changed_cell_does(gauge
     assert len(gauge.stored()) == size
 
 
+@pytest.mark.parametrize("order", [1, -1], ids=["added", "removed"])
+def test_events_with_a_further_column_are_stored_once_and_equal_ones_stay_two(gauge, order):
+    visits = [(0, "tit"), (0, "tit"), (0, "wren"), (1, "tit")]
+    downloads = [("bird", visits), ("bird,observer", [(*visit, "camera") for visit in visits])]
+    first, second = (gauge.file(*download) for download in downloads[::order])
+    options = {"directory": gauge.service.folder, "table": TableOptions(shape="events")}
+    assert [import_files(path, **options).new for path in (first, second)] == [4, 0]
+    third_tit = gauge.file("bird,observer,weather", [(0, "tit", "camera", "dry")] * 3)
+    assert import_files(third_tit, **options).new == 1
+
+
 def test_the_two_answers_exclude_each_other(gauge):
     with pytest.raises(InputError, match="cannot be combined"):
         gauge.load("rain", [(0, 1)], replace=True, keep_conflicts=True)
