@@ -18,7 +18,6 @@ from topologies.spec.validation.sensor_rules import plain_name
 from underlay.data.meaning import STATES
 from underlay.data.rules import DATA_SKIPPED
 from underlay.data.tables.ambiguity import Ambiguous
-from underlay.data.tables.checking.doubtful_codes import code_question, unanswered
 from underlay.data.tables.options import TableOptions, as_spec_keys
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError, unknown
@@ -152,9 +151,13 @@ def _replay(recording: Recording, file: str) -> Replay:
     selected = _selected(contents, wanted)
     unasked = _unasked_states(selected, table.states, recording.options)
     replayed_kinds = {one_series.kind for _, one_series in selected}
-    doubts = unanswered((doubt for doubt in contents.doubts if doubt.name in replayed_kinds), [layout])
+    from underlay.data.tables.checking import doubtful_codes  # noqa: PLC0415 (it loads NumPy)
+
+    doubts = doubtful_codes.unanswered(
+        (each for each in contents.doubts if each.name in replayed_kinds), [layout]
+    )
     if doubts:
-        raise Ambiguous(*code_question(doubts, layout))
+        raise Ambiguous(*doubtful_codes.code_question(doubts, layout))
     series: dict[str, list[RecordedSeries]] = {}
     lengths = []
     for kind, one_series in selected:
