@@ -12,5 +12,6 @@ REMOVED = (
     r"^campaign/campaign\.json: \.(defaults|old_links|old_loss_and_tcp|old_radios)\b",
     r"^summary\.json: .*\.at_least_s is number$",  # The key stays; that run's recovery is now known.
     r"\b(woodland-0\.3|indoor-0\.3|device-0\.2)\b",
+    r"\bbad[-_](rows|records)[-_]max (defaults )?to 100$",  # The default is now a share.
 )
 """Regular expressions for facts in `last_release/`. A new release empties the list."""
