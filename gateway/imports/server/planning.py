@@ -188,7 +188,7 @@ def _has_other_columns(item: Item, value: bytes | None) -> bool:
 
 
 def _equal_at_instant(write: DeviceWrite, item: Item) -> Script[dict[bytes, bytes]]:
-    """The stored copies of a reading that has further columns, or lacks some. Their keys have other hashes."""
+    """The stored copies of a reading with more or fewer columns. Their keys have other hashes."""
     page = yield from read_page(item.key, item.key + b"\xff", has_blocks=True)
     values = yield from write.read(list(page.entries(PAGE_KEYS)))
     first_copy = msgspec.structs.replace(item, reading=Imported(item.reading.observation))

@@ -151,7 +151,7 @@ def _replay(recording: Recording, file: str) -> Replay:
     selected = _selected(contents, wanted)
     unasked = _unasked_states(selected, table.states, recording.options)
     replayed_kinds = {one_series.kind for _, one_series in selected}
-    from underlay.data.tables.checking import doubtful_codes  # noqa: PLC0415 (it loads NumPy)
+    from underlay.data.tables.checking import doubtful_codes  # It loads NumPy.
 
     doubts = doubtful_codes.unanswered(
         (each for each in contents.doubts if each.name in replayed_kinds), [layout]
