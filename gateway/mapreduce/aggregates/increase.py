@@ -11,9 +11,8 @@ from collections.abc import Iterable, Iterator
 from decimal import MAX_PREC, Context, Decimal
 from fractions import Fraction
 from itertools import chain, groupby, islice, pairwise, takewhile
-from math import inf
+from math import inf, isclose
 from operator import itemgetter
-from statistics import median
 from struct import iter_unpack
 from typing import Any, NamedTuple
 
@@ -39,12 +38,11 @@ _BRIEF_S = 6 * 3600
 _DIP_RUNS_MAX = 100
 _FIRST_RUNS = 12
 """The zeros at the start of a log, the first count, and ten changes."""
-# Assumptions: a step spans an outage if it is over this many times each of so many earlier changes.
-_OUTAGE_STEPS = 10
-_RECENT_STEPS = 10
-# Or it is larger and slower than the usual change by this factor, at this share of the usual pace or more.
+_USUAL_CHANGES = 10
+_FIRST_STEPS = 1000
+"""So many steps are searched for the usual changes with which a series starts."""
 _MISSED_READING = 1.5
-_PACE_MIN = 0.25
+"""Between one interval or change, and the two that a missed reading gives."""
 _EXACT = Context(prec=MAX_PREC)
 
 
@@ -77,11 +75,33 @@ class _Step(NamedTuple):
     incident: Incident | None = None
 
 
+class _UsualChanges:
+    """The sizes of the latest changes that hide no missing readings.
+
+    Such a change took about a window at most. Or it is a tick, such as the tip of a rain gauge that reports
+    only changes: it equals the change before it, although it took a different time.
+    """
+
+    def __init__(self) -> None:
+        self.sizes: deque[Decimal] = deque(maxlen=_USUAL_CHANGES)
+        self._rise = Decimal(0)
+        self._duration_s = 0.0
+
+    def add(self, rise: Decimal | None, duration_s: float, window_s: float) -> None:
+        if not rise:
+            return
+        is_tick = rise == self._rise and not isclose(duration_s, self._duration_s, rel_tol=0.1)
+        if is_tick or duration_s < _MISSED_READING * window_s:
+            self.sizes.append(abs(rise))
+        self._rise, self._duration_s = rise, duration_s
+
+
 class _HeldCounter(HeldValue):
     """Counts each step in the window where it ends. A step that ends at midnight belongs to the day before.
 
     A meter keeps counting while it is unavailable, so a step may span a gap. If an unusually large step
     spans a whole window, nothing says when that use occurred, so all windows that it touches are unknown.
+    Any other step counts, but the coverage shows if half of a window's rise may have come before it.
     """
 
     def __init__(self, aggregate: TimeWeighted, hold_max_s: float) -> None:
@@ -89,8 +109,8 @@ class _HeldCounter(HeldValue):
         self._steps: Iterator[_Step] = iter(())
         self._next: _Step | None = None
         self._read_s = inf
-        self._recent_steps: deque[Decimal] = deque(maxlen=_RECENT_STEPS)
-        self._recent_durations_s: deque[float] = deque(maxlen=_RECENT_STEPS)
+        self._first_steps: list[_Step] = []
+        self._usual = _UsualChanges()
 
     def summarize(self, readings: SortedPoints) -> Any:
         changes = []
@@ -106,12 +126,16 @@ class _HeldCounter(HeldValue):
     def look_ahead(self, summaries: Iterable[Any]) -> None:
         points = chain.from_iterable(iter_unpack("<dd", changes) for _, changes in filter(None, summaries))
         runs = (_Run(value, [time_s for time_s, _ in run]) for value, run in groupby(points, itemgetter(1)))
-        self._steps = _steps(runs)
+        steps = _steps(runs)
+        self._first_steps = list(islice(steps, _FIRST_STEPS))
+        self._steps = chain(self._first_steps, steps)
         self._next = next(self._steps, None)
 
     def advance(self, period: Period, summary: Any) -> float | None:
         self.incidents = []
+        self._learn_first_changes(period.window_s)
         self._read_until(period.start_s, period)
+        earlier_rise = self._rise_before(period.start_s)
         starts_in_outage = self._is_outage(period)
         if starts_in_outage and self._next and self._next.time_s <= period.end_s:
             self.incidents.append(Incident("outage", self._next.time_s, f"by {self._next.rise}"))
@@ -125,25 +149,36 @@ class _HeldCounter(HeldValue):
             return None
         if covered and self._read_s > period.start_s:
             self.coverage = period.share(covered)
+        if rise and 0 < rise <= 2 * earlier_rise:
+            self.coverage = min(self.coverage, max(0.0, float(1 - earlier_rise / rise)))
         if rise is None and not covered:
             return None
         return rounded(Fraction(rise or 0))
 
+    def _learn_first_changes(self, window_s: float) -> None:
+        """No changes precede the first steps of a series, so those that follow stand in for them."""
+        for before, step in pairwise(self._first_steps):
+            if len(self._usual.sizes) < _USUAL_CHANGES:
+                self._usual.add(step.rise, step.time_s - before.time_s, window_s)
+        self._first_steps = []
+
+    def _rise_before(self, time_s: float) -> Decimal:
+        """The part of the next step that lies before a time, if the counter rose evenly."""
+        if not self._next or not self._next.rise:
+            return Decimal(0)
+        elapsed_s = Decimal(time_s) - Decimal(self._read_s)
+        return self._next.rise * elapsed_s / (Decimal(self._next.time_s) - Decimal(self._read_s))
+
     def _is_outage(self, period: Period) -> bool:
         """Whether the next step touches this window, spans it or a neighbour, and is unusually large."""
-        if not self._next or not self._recent_steps or self._read_s >= period.end_s:
+        if not self._next or self._read_s >= period.end_s:
             return False
         first_s = period.start_s - period.skipped_s
         starts_s = (first_s - period.window_s, first_s, first_s + period.window_s)
         if not any(self._read_s <= start_s < self._next.time_s - period.window_s for start_s in starts_s):
             return False
-        rise = self._next.rise or Decimal(0)
-        if rise > _OUTAGE_STEPS * max(self._recent_steps):
-            return True
         # A counter that reports only changes is silent too, but then continues with a step of its usual size.
-        size_ratio = float(rise / median(self._recent_steps))
-        duration_ratio = (self._next.time_s - self._read_s) / median(self._recent_durations_s)
-        return min(size_ratio, duration_ratio) > _MISSED_READING and size_ratio >= _PACE_MIN * duration_ratio
+        return (self._next.rise or 0) > Decimal(_MISSED_READING) * max(self._usual.sizes, default=0)
 
     def _read_until(self, end_s: float, period: Period) -> Decimal | None:
         """Take the readings up to and at a time. Return the sum of their steps, if there are any."""
@@ -152,9 +187,7 @@ class _HeldCounter(HeldValue):
             time_s, rise, incident = self._next
             if incident and time_s >= period.start_s:
                 self.incidents.append(incident)
-            if rise:
-                self._recent_steps.append(abs(rise))
-                self._recent_durations_s.append(time_s - self._read_s)
+            self._usual.add(rise, time_s - self._read_s, period.window_s)
             is_leading_zero = rise is None and incident is not None
             if not is_leading_zero:
                 self._read_s = time_s

@@ -4,7 +4,6 @@ from fractions import Fraction
 from itertools import pairwise
 from math import ceil, inf
 from random import Random
-from statistics import median
 
 import pytest
 
@@ -66,6 +65,21 @@ def resampled(folder, changes, **parameters):
             id="an outage",
         ),
         pytest.param([(0, 100), (1, 101), (49, 102)], {"how": "increase"}, [1, 0, 1], id="an idle meter"),
+        *(
+            pytest.param(changes, {"how": "increase"}, expected, id=name)
+            for name, changes, expected in [
+                (
+                    "an outage comes first",
+                    [(0, 100), (49, 149), (73, 173), (74, 174)],
+                    [None, None, None, 25],
+                ),
+                ("a slow outage", [(0, 100), (1, 110), (49, 130), (73, 140)], [None, None, None, 10]),
+                ("sparse readings", [(0, 100), (48, 110), (96, 120)], [None] * 5),
+                ("an idle meter comes first", [(0, 100), (49, 101), (50, 102)], [0, 0, 2]),
+                ("rare tips", [(0, 5), (49, 5.2), (130, 5.4)], [0, 0, 0.2, 0, 0, 0.2]),
+                ("uneven changes", [(0, 1), (1, 2), (2, 5), (3, 6), (49, 9)], [5, 0, 3]),
+            ]
+        ),
         pytest.param([(0, 100), (1, 105), (2, 0), (3, 106)], {"how": "increase"}, [6], id="a reboot"),
         pytest.param([(0, 100), (22, 105), (23, 7), (25, 106)], {"how": "increase"}, [5, 1], id="a dip"),
         pytest.param(
@@ -193,7 +207,7 @@ def test_a_counter_reports_what_is_no_plain_rise(tmp_path, counts, message):
     [
         (220, [(None, 0)] * 3),
         (140, [(None, 0)] * 3),
-        (120, [(0, 0), (0, 0), (10, 1)]),
+        (120, [(0, 0), (0, 0), (10, 1 / 3)]),
         (110, [(0, 0), (0, 0), (0, 1)]),
     ],
 )
@@ -208,6 +222,17 @@ def test_a_counter_does_not_cover_days_without_readings(tmp_path, count, silent_
         (None, 0),
     ]
     assert ("outage" in result.facts.incidents) == (count > 120)
+
+
+@pytest.mark.parametrize(
+    ("hours", "coverage"), [(range(6, 60, 24), 0.25), (range(23, 72, 24), 1), (range(1, 60, 3), 1)]
+)
+def test_a_rise_that_mostly_came_before_its_window_lowers_the_coverage(tmp_path, hours, coverage):
+    path = written(tmp_path, [("a", MIDNIGHT_S + hour * HOUR_S, hour) for hour in hours])
+    result = run_local(ready_made("resample", {"how": "increase", "window": "1d"}), [path])
+    rows = [row for _, row in result.rows()]
+    assert (rows[1]["value"], rows[1]["coverage"]) == (24, coverage)
+    assert sum(row["value"] for row in rows) == hours[-1] - hours[0]
 
 
 @pytest.mark.parametrize(("bounds", "codes"), [({}, ["partly-covered"]), ({"until": "2025-01-11"}, [])])
@@ -249,21 +274,19 @@ def exact_row(changes, start_s, end_s, hold_s):
         on_s += held_s if value else 0
     numbers = [(time_s, Fraction(str(value))) for time_s, value in sorted(changes) if value != "MM"]
     numbers = without_dropouts(numbers)
-    steps, sizes, durations_s, in_outage = [], [], [], False
-    for (before_s, before), (time_s, after) in pairwise(numbers):
-        step = after if 0 <= after < before * 9 / 10 else after - before
+    changed = [
+        (before_s, time_s, after if 0 <= after < before * 9 / 10 else after - before)
+        for (before_s, before), (time_s, after) in pairwise(numbers)
+    ]
+    usual = [(time_s, abs(step)) for before_s, time_s, step in changed if step and time_s - before_s < 5400]
+    steps, in_outage = [], False
+    for before_s, time_s, step in changed:
         if start_s < time_s <= end_s:
             steps.append(step)
         skips_window = ceil(time_s / HOUR_S) - ceil(before_s / HOUR_S) > 1
         if skips_window and before_s < end_s and time_s > start_s:
-            in_outage |= step > 10 * max(sizes[-10:], default=inf)
-            if sizes:
-                larger = step / median(sizes[-10:])
-                slower = (time_s - before_s) / median(durations_s[-10:])
-                in_outage |= larger > 1.5 and 1.5 < slower <= 4 * larger
-        if step:
-            sizes.append(abs(step))
-            durations_s.append(time_s - before_s)
+            earlier = usual[:10] + [change for change in usual if change[0] <= before_s]
+            in_outage |= step > 1.5 * max((size for _, size in earlier[-10:]), default=0)
     last_s = max(time_s for time_s, _ in changes if time_s < end_s) if covered_s else -inf
     is_counted = covered_s and (numbers[-1][0] >= end_s or last_s > start_s)
     row = {
