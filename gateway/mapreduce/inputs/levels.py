@@ -1,7 +1,7 @@
 """Camtrap DP lists an animal once for its event, and again for each of the event's photographs.
 
-All these rows are read and stored. An aggregation or a query gets a warning if it has a count or a sum,
-reads both levels, and does not name their column.
+All these rows are read and stored. If an aggregation or a query reads both levels and does not name their
+column, a sum stops it. A count gets a warning, because the number of rows may be what the user wants.
 """
 
 from __future__ import annotations
@@ -13,8 +13,9 @@ from underlay.data.meaning import key_of
 
 LEVEL_COLUMN = "observationLevel"
 LEVELS = ("event", "media")
+LEVELS_PROBLEM = f"rows whose {LEVEL_COLUMN} is 'media' repeat those with 'event'"
 LEVELS_WARNING = rules.MIXED_LEVELS(
-    f"rows whose {LEVEL_COLUMN} is 'media' repeat those with 'event', so a total of both is too high",
+    f"{LEVELS_PROBLEM}, so a total of both has an animal more than once",
     f"Group or filter by {LEVEL_COLUMN}.",
 )
 

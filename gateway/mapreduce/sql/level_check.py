@@ -1,12 +1,12 @@
-"""Warns of a query that may add up rows which repeat each other (`inputs.levels`)."""
+"""Checks whether a query may add up rows which repeat each other (`inputs.levels`)."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from typing import Any
 
-from gateway.mapreduce.inputs.levels import LEVELS, LEVELS_WARNING, level_column
-from gateway.mapreduce.inputs.splits import InputPlan
+from gateway.mapreduce.inputs.levels import LEVEL_COLUMN, LEVELS, LEVELS_PROBLEM, LEVELS_WARNING, level_column
+from gateway.mapreduce.inputs.splits import BadFile, InputPlan
 from gateway.mapreduce.output.parquet import quoted
 from gateway.mapreduce.sql.usage import QueryUsage
 from underlay.data.tables.detecting.distinct import distinct_rows
@@ -14,6 +14,7 @@ from underlay.diagnostics import Diagnostic
 
 
 def about_levels(database: Any, usage: QueryUsage, plan: InputPlan) -> Iterator[Diagnostic]:
+    """Warn of a count over both levels. Raises BadFile for a sum."""
     if not usage.adds_up() or level_column(usage.names):
         return
     levels = _levels_in(plan)  # the `readings` of a file may lack the column
@@ -24,8 +25,12 @@ def about_levels(database: Any, usage: QueryUsage, plan: InputPlan) -> Iterator[
             column = level_column(view.columns)
             if column:
                 levels.update(str(level) for (level,) in view.select(quoted(column)).distinct().fetchall())
-    if levels.issuperset(LEVELS):
-        yield LEVELS_WARNING
+    if not levels.issuperset(LEVELS):
+        return
+    if usage.calls("sum") or usage.calls("fsum"):
+        hint = f"select from `source` with `where {LEVEL_COLUMN} = 'event'` or `= 'media'`"
+        raise BadFile(f"{LEVELS_PROBLEM}, so a sum of both is too high", hint=hint)
+    yield LEVELS_WARNING
 
 
 def _levels_in(plan: InputPlan) -> set[str]:

@@ -5,8 +5,11 @@ import pytest
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.model.job import JobSource
+from gateway.mapreduce.output.diagnosis import diagnose
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
 from tests.gateway.imports.client.list_store import LEVELS_TABLE, exported, rows_of, written
+from underlay.data.tables.ambiguity import Ambiguous
+from underlay.errors import InputError
 
 pytestmark = pytest.mark.integration
 
@@ -40,3 +43,20 @@ def test_a_total_of_both_levels_gets_a_warning(run, source, last_cells, warns):
     result = run(source)
     assert [row[-1] for row in rows_of(result)] == last_cells
     assert ("mixed-levels" in [warning.code for warning in task_diagnostics(result)]) == warns
+
+
+@pytest.mark.parametrize(("by", "choice"), [("device", "device,observationLevel"), ("", "observationLevel")])
+def test_a_sum_of_both_levels_stops_and_offers_one_for_each(run, by, choice):
+    source = ready_made("count", {"sum": "count", "by": by})
+    with pytest.raises(Ambiguous) as caught:
+        diagnose(source, [], run(source))
+    assert [found.parameters for found in caught.value.choices] == [{"by": choice}]
+    source = ready_made("count", {"sum": "count", "by": choice})
+    diagnose(source, [], result := run(source))
+    assert [row[-1] for row in rows_of(result)] == [2, 3]
+
+
+def test_a_sum_of_both_levels_stops_a_job_file(run):
+    source = own("Observations().key('device').aggregate(animals=('count', Sum()))")
+    with pytest.raises(InputError, match="a sum of both is too high"):
+        diagnose(source, [], run(source))

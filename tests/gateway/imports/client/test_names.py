@@ -176,7 +176,7 @@ def test_an_offset_without_a_sign_is_a_question(imports):
 
 
 @pytest.mark.parametrize("paths", [[], ["a.csv"]])
-def test_camtrap_totals_in_sql_get_a_warning(imports, paths):
+def test_camtrap_counts_in_sql_get_a_warning_and_sums_stop(imports, paths):
     header = "deploymentID,eventStart,observationLevel,observationType,scientificName,count\n"
     levels = enumerate(["event", "media", "media"])
     imports.add(
@@ -185,9 +185,11 @@ def test_camtrap_totals_in_sql_get_a_warning(imports, paths):
     for query, total, warns in [
         ("select count(*) from source where observationLevel = 'media'", 2, False),
         ("select count(distinct scientificName) from source", 1, False),
-        ("select sum(count) from source", 3, True),
+        ("select sum(count) from source where observationLevel = 'event'", 1, False),
         ("select count(*) from readings", 3, True),
     ]:
         outcome = job_sql.run_sql(query, paths, TableOptions(), at="store")
         assert list(outcome.result.table().rows) == [(total,)]
         assert ("mixed-levels" in [warning.code for warning in outcome.diagnostics]) == warns
+    with pytest.raises(InputError, match="a sum of both is too high"):
+        job_sql.run_sql("select sum(count) from source", paths, TableOptions(), at="store")
