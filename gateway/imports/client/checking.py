@@ -17,6 +17,7 @@ from gateway import rules
 from gateway.api_client import ApiClient
 from gateway.imports.client.earlier_devices import EarlierDevices
 from gateway.imports.client.repeats import check_repeats
+from gateway.imports.client.samples import StoredPages
 from gateway.imports.client.sources import Remembered, SourceMemory, catalogue_name, stated_options
 from gateway.imports.client.stored_codes import with_stored_codes
 from gateway.imports.client.uncatalogued import continued_layouts, with_stored_labels
@@ -92,6 +93,7 @@ class InputFiles:
         self._source = with_table(source, self._memory.options)
         self._plan = InputPlan()
         self._client = client
+        self._pages = StoredPages(client) if client else None
         self._earlier_devices = EarlierDevices(client, entries) if client else None
         self._renamed: list[Path] = []
         """The files that got their devices from earlier imports."""
@@ -149,7 +151,7 @@ class InputFiles:
                 if earlier.source.has_former_names:
                     self.continued.append(path)
                 self.remembered.setdefault(earlier, []).append(path)
-            self._memory.check_tags(path, layout)
+            self._memory.check_tags(path, layout, self._pages)
             if layout.is_set_apart and not plan.files_are_devices:
                 _confirm_names(path, layout, earlier)
             as_read = replace(

@@ -14,12 +14,15 @@ import os
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from itertools import chain
 from pathlib import Path
 
 from msgspec.structs import replace
 
+from gateway.imports.client.samples import StoredPages
 from gateway.observations.formats.reading import device_name, kind_name
 from gateway.storage.import_records.catalogue import ImportedSource, ImportEntry
+from gateway.storage.import_records.tables import REMAINDER_KIND
 from underlay.data.meaning import base_unit, key_of, plain_names
 from underlay.data.tables.ambiguity import Ambiguous, Choice
 from underlay.data.tables.checking.series_tags import read_unused_tags, tag_conflict_error
@@ -185,18 +188,21 @@ class SourceMemory:
         if not self.options.timezone:
             _confirm_zone(path, layout, candidates)
 
-    def check_tags(self, path: Path, layout: Layout) -> None:
+    def check_tags(self, path: Path, layout: Layout, pages: StoredPages | None) -> None:
         """Raise Ambiguous if a series of the file was imported with other tags, such as a measurement."""
-        tagged = [earlier for earlier in self._remembered if earlier.source.tags]
-        if not tagged or self.options.device or "device" in self.options.column_map():
+        if not self._remembered or self.options.device or "device" in self.options.column_map():
             return
         for tag in read_unused_tags(path, layout):
             device = device_name(tag.device)
             kind = kind_name(tag.kind)
             imports: dict[str, str] = {}
-            for earlier in tagged:
-                if device in earlier.source.devices and kind in earlier.source.kinds:
-                    imports |= dict.fromkeys(earlier.source.tags.get(tag.heading, ()), earlier.import_id)
+            for earlier in self._remembered:
+                if device not in earlier.source.devices or kind not in earlier.source.kinds:
+                    continue
+                values = earlier.source.tags.get(tag.heading, [])
+                if not values and pages and tag.heading in earlier.headings:
+                    values = _stored_cells(pages, device, kind, tag.heading)
+                imports |= dict.fromkeys(values, earlier.import_id)
             if imports and tag.value not in imports:
                 value, import_id = min(imports.items())
                 raise tag_conflict_error(path, layout, tag, earlier=f"{value!r} in import {import_id}")
@@ -231,6 +237,19 @@ class SourceMemory:
             )
             by_likeness.setdefault(likeness, []).append(earlier)
         return by_likeness[max(by_likeness)] if by_likeness else []
+
+
+def _stored_cells(pages: StoredPages, device: str, kind: str, heading: str) -> list[str]:
+    """A column's cells in the first stored rows of a series, for an import that did not list it as a tag."""
+    readings = next(pages.covering((device, kind), [0.0]), [])
+    times_s = sorted({reading["t_event"] for reading in readings})
+    remainders = chain.from_iterable(pages.covering((device, REMAINDER_KIND), times_s))
+    cells = []
+    for stored in (*readings, *(row for row in remainders if row["t_event"] in times_s)):
+        payload = stored["payload"]
+        if isinstance(payload, dict):
+            cells.append(payload.get("$event", payload).get(heading))
+    return [name_of(cell) for cell in dict.fromkeys(cells) if isinstance(cell, str)]
 
 
 def _code_pages_of(imports: Sequence[Remembered]) -> list[str]:

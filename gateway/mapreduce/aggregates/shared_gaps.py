@@ -20,6 +20,8 @@ from gateway.mapreduce.aggregates.gaps import Gaps, is_ignored, sequence_number
 
 _LATE_MAX = 4
 """A number may be this far behind because its message was late."""
+_NEARBY_READINGS = 256
+"""So many readings on each side of a small fall are searched for a number that recurs."""
 _PIECE_READINGS = 1 << 16
 
 _ByKind = dict[str, tuple["array[float]", "array[int]"]]
@@ -74,7 +76,7 @@ class SharedGaps(Aggregate[_ByKind, "tuple[str, float, int]", "dict[str, int]"])
         kinds = np.arange(len(state)).repeat([len(own_numbers) for _, own_numbers in state.values()])
         order = np.lexsort((numbers, times_s))
         numbers, kinds = numbers[order], kinds[order]
-        edges = [0, *_restarts(numbers), len(numbers)]
+        edges = [0, *_restarts(numbers, kinds), len(numbers)]
         stretches = [_counts(numbers[start:end], kinds[start:end]) for start, end in pairwise(edges)]
         totals = {name: sum(counts[name] for counts in stretches) for name in ("seen", "missing", "repeated")}
         return {"first": stretches[0]["first"], "last": stretches[-1]["last"], **totals}
@@ -106,23 +108,33 @@ def has_restarted(counts: dict[str, int]) -> bool:
     return counts["seen"] + counts["missing"] != counts["last"] - counts["first"] + 1
 
 
-def _restarts(numbers: NDArray[np.int64]) -> Iterator[int]:
-    """Yield the indexes at which a counter has wrapped or was reset: it falls to less than half.
+def _restarts(numbers: NDArray[np.int64], kinds: NDArray[Any]) -> Iterator[int]:
+    """Yield the indexes at which a counter has wrapped or was reset: it falls to less than half, or to 1.
 
-    Low numbers are late messages instead, if the counter then jumps back to where it was.
+    Low numbers are late messages instead, if the counter then jumps back to where it was, or if the fall is
+    small and no kind has a number twice.
 
-    >>> list(_restarts(np.array([40, 41, 1, 2]))), list(_restarts(np.array([40, 41, 1, 42])))
-    ([2], [])
+    >>> [list(_restarts(np.array(numbers), np.zeros(4))) for numbers in ([2, 3, 1, 2], [2, 3, 1, 4])]
+    [[2], []]
     """
-    falls = 1 + np.flatnonzero(numbers[1:] < (numbers[:-1] - _LATE_MAX) / 2)
+    low_below = np.minimum(np.maximum(numbers - numbers // 2, 2), numbers)
+    falls = 1 + np.flatnonzero(numbers[1:] < low_below[:-1])
+    restart = 0
     for start, end in pairwise([*falls.tolist(), len(numbers)]):
         count = numbers.item(start - 1)
-        is_high = numbers[start:end] >= (count - _LATE_MAX) / 2
+        is_high = numbers[start:end] >= low_below[start - 1]
         if is_high.any():
             back = start + int(is_high.argmax())
             jump = numbers.item(back) - numbers.item(back - 1)
-            if abs(numbers.item(back) - count) < jump / 2:
+            if jump > 1 and abs(numbers.item(back) - count) <= jump / 2:
                 continue
+        if count - numbers.item(start) <= _LATE_MAX:
+            before = slice(max(restart, start - _NEARBY_READINGS), start)
+            after = slice(start, min(end, start + _NEARBY_READINGS))
+            seen = set(zip(kinds[before], numbers[before], strict=True))
+            if seen.isdisjoint(zip(kinds[after], numbers[after], strict=True)):
+                continue
+        restart = start
         yield start
 
 

@@ -18,7 +18,8 @@ import numpy as np
 from gateway.mapreduce.columnar.batch import WHOLE_LIMIT, Doubles, Mask, Texts
 from gateway.mapreduce.columnar.cells import INTEGERS, Cells, combinations, or_nan, text_of
 from underlay.data.tables.layout import Layout
-from underlay.data.tables.parsing.times import LAST_S, PER_SECOND, RepeatedTime, time_parser
+from underlay.data.tables.parsing.times import LAST_S, PER_SECOND, RepeatedTime
+from underlay.data.tables.parsing.zone_column import parser_of_times
 
 Parser = Callable[[str], tuple[float, float]]
 """Gives a cell's earlier and later moment. They differ if the clocks go back, and are NaN for a bad cell."""
@@ -178,7 +179,7 @@ def _text_parts(cells: Cells, layout: Layout) -> tuple[str, str, str]:
 
 
 def _parser(layout: Layout) -> Parser:
-    return partial(_moments_s, time_parser(layout.time_format, layout.timezone), len(layout.time))
+    return partial(_moments_s, parser_of_times(layout), len(layout.time))
 
 
 def _moments_s(parse: Callable[[str], float], columns: int, text: str) -> tuple[float, float]:

@@ -31,7 +31,8 @@ from underlay.data.tables.checking.profile import surplus
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.parsing.cells import MISSING_WORDS
 from underlay.data.tables.parsing.rows import DASHES, aligned_cells, fitted, is_filler, skips_dashes
-from underlay.data.tables.parsing.times import RepeatedTime, time_parser
+from underlay.data.tables.parsing.times import RepeatedTime
+from underlay.data.tables.parsing.zone_column import parser_of_times
 
 _CHUNK_BYTES = 64 << 20
 _PART_COLUMNS = 128
@@ -121,7 +122,7 @@ class CellTable:
             cells.load()
             times_s = np.array(compute(later))
             cells.close()
-        parse = time_parser(layout.time_format, layout.timezone)
+        parse = parser_of_times(layout)
         errors: list[str] = []
         for row, cell in self._undecided(times_s, layout):
             try:

@@ -32,6 +32,7 @@ from underlay.data.tables.parsing.cells import QUANTITY
 from underlay.data.tables.parsing.error_codes import FoundCode, about_codes
 from underlay.data.tables.parsing.rows import Reading, aligned_cells, readings, time_cell
 from underlay.data.tables.parsing.times import PER_SECOND, moment_of
+from underlay.data.tables.parsing.zone_column import joins_zones
 from underlay.diagnostics import Diagnostic
 from underlay.wording import counted
 
@@ -185,6 +186,8 @@ def without_zone(layout: Layout, found: Iterable[Block]) -> Iterator[Diagnostic]
     zone_codes = (rules.UTC_ASSUMED.code, rules.AMBIGUOUS_ZONE.code)
     is_reported = any(diagnostic.code in zone_codes for diagnostic in layout.diagnostics)
     if is_reported or layout.timezone or layout.time_format in (*PER_SECOND, "excel"):
+        return
+    if joins_zones(layout):  # such a time is a bad row
         return
     rows = (cells for block in found for _, cells in aligned_cells(block, layout))
     for cells in rows:

@@ -1,5 +1,6 @@
 """Interval ends, columns of zones, zeros and restarts give one result from a file and from the store."""
 
+from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
@@ -14,6 +15,8 @@ from tests.gateway.imports.client.list_store import Store
 from tests.gateway.mapreduce.scene import IMPORT
 from underlay.data.tables.ambiguity import Ambiguous
 from underlay.data.tables.options import TableOptions
+from underlay.data.tables.schema_saving import common_schema
+from underlay.data.tables.series import layout_of
 from underlay.errors import InputError
 
 pytestmark = pytest.mark.integration
@@ -186,6 +189,21 @@ def test_an_unknown_or_missing_zone_stops_the_job(row):
         hours_utc(f"{ZONED}{row}\n")
 
 
+@pytest.mark.parametrize("zone", ["", "Mountain", "XYZ", "America/Nowhere", "n/a"])
+def test_an_unknown_or_missing_zone_beyond_the_sample_is_a_bad_row(zone):
+    times = [datetime.fromtimestamp(1736071200 + 60 * at, UTC) for at in range(30_000)]
+    rows = [f"{time:%F %T},{zone if at == 20_011 else 'America/Denver'},2\n" for at, time in enumerate(times)]
+    path = written("time,timezone,temperature\n" + "".join(rows))
+    schema = common_schema({path: layout_of(path, TableOptions())}, TableOptions()).toml()
+    for table in (TableOptions(), TableOptions(schema=schema)):
+        outcome = over_files(with_table(ready_made("hourly"), table), path)
+        assert (sum(column(outcome.result, "n")), outcome.result.bad_records) == (29_999, 1)
+        assert "ambiguous-timezone" not in [found.code for found in outcome.diagnostics]
+    for query in ("select count(t_event) from readings", "select count(time) from source"):
+        assert job_sql.run_sql(query, [path], TableOptions()).result.table().rows == ((29_999,),)
+    assert sum(record.kind == "temperature" for record in stored(path).records) == 29_999
+
+
 @pytest.mark.parametrize("rows", [4, 30_000])
 def test_zero_is_no_event(rows):
     text = "time,motion\n" + "".join(f"{1748736000 + at / 10},{2 * (at == 1)}\n" for at in range(rows))
@@ -208,8 +226,18 @@ def test_off_is_no_event():
         ([1, 3, 2, 4], 0, 0, False),
         ([*range(1, 41), 3, 4, 41], 0, 2, False),
         ([1, *range(3, 41), 2, 41], 0, 0, False),
+        ([1, 2, 4, 5, 1, 2, 3, 4, 5], 1, 0, True),
+        ([1, 2, 1, 2, 1, 2, 3], 0, 0, True),
+        ([0, 1, 0, 1, 2], 0, 0, True),
+        ([3, 4, 5, 1, 2, 3, 4], 0, 0, True),
+        ([3, 1, 2, 4], 0, 0, False),
+        ([2, 1, 3], 0, 0, False),
+        ([1, 2, 1, 3], 0, 1, False),
     ],
-    ids=["reboot", "wrap", "two reboots", "swapped", "sent again", "late"],
+    ids=[
+        *("reboot", "wrap", "two reboots", "swapped", "sent again", "late", "from 5", "from 2", "from 1"),
+        *("to a new number", "two are late", "the first is late", "the first is sent again"),
+    ],
 )
 def test_gaps_counts_between_restarts(numbers, missing, repeated, restarts):
     text = "device,time,sequence,temperature\n" + "".join(
@@ -224,10 +252,18 @@ def test_gaps_counts_between_restarts(numbers, missing, repeated, restarts):
     assert column(run_local(source, [Path("t.csv")], split_bytes=500), "numbers") == [counts]
 
 
-def test_measurements_from_the_influx_shell_do_not_merge():
-    paths = [
-        written(f"name,time,device,value\n{name},170925120{at}000000000,shed,20\n", f"{name}.csv")
-        for at, name in enumerate(["temperature", "humidity"])
-    ]
+@pytest.mark.parametrize(
+    "time", ["17092512{}0000000000", "17092512{}0000", "17092512{}0", "2024-03-01T00:0{}:00Z"]
+)
+def test_measurements_from_the_influx_shell_do_not_merge(time):
+    def export(name, *measurements, start=0):
+        rows = (f"{each},{time.format(at)},shed,2{at}\n" for at, each in enumerate(measurements, start))
+        return written("name,time,device,value\n" + "".join(rows), name)
+
+    source = ready_made("hourly", {"kind": "value"})
+    first = export("a.csv", "temperature")
+    assert column(over_files(source, first, export("b.csv", "temperature", start=1)).result, "n") == [2]
     with pytest.raises(Ambiguous, match="shed value has name"):
-        over_files(ready_made("hourly"), *paths)
+        over_files(source, first, export("b.csv", "humidity", start=1))
+    both = over_files(source, export("c.csv", "temperature", "temperature", "humidity", "humidity"))
+    assert column(both.result, "n") == [2, 2]

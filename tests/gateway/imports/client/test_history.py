@@ -185,6 +185,21 @@ def test_a_later_import_of_another_measurement_is_a_question(load):
     assert load(roof, columns=raised.value.choices[0].options.columns).devices != ("tank",)
 
 
+@pytest.mark.parametrize("heading", ["value", "mean"])
+def test_the_stored_rows_show_a_measurement_that_an_import_did_not_list(load, monkeypatch, heading):
+    def export(name, hour):
+        return {"a.csv": f"name,time,device,{heading}\n{name},2025-05-01T{hour}:00:00Z,tank,2\n"}
+
+    with monkeypatch.context() as earlier_release:
+        earlier_release.setattr("underlay.data.tables.columns.roles._INFLUX_SHELL", ())
+        load(export("garden", 10))
+    with pytest.raises(Ambiguous, match="'garden' in import") as raised:
+        load(export("roof", 11))
+    assert load(export("garden", 10)).new == 0
+    assert load(export("garden", 12)).devices == ("tank",)
+    assert load(export("roof", 11), columns=raised.value.choices[0].options.columns).devices != ("tank",)
+
+
 def hourly(values):
     return "time,level\n" + "".join(f"2025-05-01 0{n}:00,{value}\n" for n, value in enumerate(values))
 

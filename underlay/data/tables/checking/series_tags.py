@@ -20,11 +20,12 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
-from underlay.data.tables.ambiguity import Ambiguous
+from underlay.data.tables.ambiguity import Ambiguous, Choice
 from underlay.data.tables.checking.series_rules import as_device
 from underlay.data.tables.columns.time_parts import column_with_digits
 from underlay.data.tables.detecting.distinct import distinct_rows
 from underlay.data.tables.layout import Layout
+from underlay.data.tables.options import TableOptions
 from underlay.data.tables.parsing.cells import name_of
 from underlay.data.tables.parsing.rows import device_of, is_filler
 
@@ -78,5 +79,7 @@ def read_unused_tags(path: Path, layout: Layout) -> Iterator[Tag]:
 def tag_conflict_error(path: Path, layout: Layout, tag: Tag, *, earlier: str) -> Ambiguous:
     """The error for a tag that had another value before. `earlier` says which, and where."""
     problem = f"{tag.device} {tag.kind} has {tag.heading} {tag.value!r} here, but {earlier}"
-    choices = [as_device(layout, [layout.names.index(tag.heading)]), as_device(layout, [])]
-    return Ambiguous(problem, choices, file=path)
+    merged = Choice("they are one series", TableOptions(device=tag.device))
+    if layout.device != _NO_COLUMN:
+        merged = as_device(layout, [])
+    return Ambiguous(problem, [as_device(layout, [layout.names.index(tag.heading)]), merged], file=path)

@@ -72,6 +72,9 @@ LaterValues = Callable[[int, list[int]], dict[int, list[str]]]
 _LONG_ROLES = frozenset({"kind", "value", "payload"})
 """The roles that only a long table has."""
 
+_INFLUX_SHELL = ("name", "time")
+"""The first headings in an export of InfluxDB 1's shell. `name` is the measurement."""
+
 
 def assign(
     layout: Layout,
@@ -124,6 +127,9 @@ def assign(
         layout = with_device_columns(layout, [table.detector])
     elif shape == "readings" and not is_device_complete:
         layout = with_device_columns(layout, further_device_columns(layout, sample, table.guessable))
+    if tuple(layout.names[:2]) == _INFLUX_SHELL and not layout.series_tags:
+        # Unless the times are in nanoseconds, this may be any table. So `name` only prevents a silent merge.
+        layout = replace(layout, series_tags=(0,))
 
     if "value" in table.roles:
         return with_value_at(layout, table.roles["value"])

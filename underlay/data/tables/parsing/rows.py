@@ -22,7 +22,8 @@ from underlay.data.tables.opening.lines import LONG_LINE, TOO_LONG
 from underlay.data.tables.parsing.cells import EMPTY_CELLS, GAP_FIELDS, name_of, number_of, value_parser
 from underlay.data.tables.parsing.error_codes import CodeLog
 from underlay.data.tables.parsing.missing_times import NO_TIME, is_data_without_time, lacks_time
-from underlay.data.tables.parsing.times import FORMATS, RepeatedTime, time_parser
+from underlay.data.tables.parsing.times import FORMATS, RepeatedTime
+from underlay.data.tables.parsing.zone_column import parser_of_times
 
 T = TypeVar("T")
 OnBadRow = Callable[[int, str], None]
@@ -369,7 +370,7 @@ def _is_in(spans_s: Iterable[tuple[float, float]], time_s: float) -> bool:
 def _time_parser_of(layout: Layout) -> Callable[[str], float]:
     if not layout.time:
         return lambda _: 0.0
-    return time_parser(layout.time_format, layout.timezone)
+    return parser_of_times(layout)
 
 
 def _implausible_time(cells: list[str], layout: Layout) -> ValueError:

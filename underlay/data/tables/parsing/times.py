@@ -84,7 +84,7 @@ class RepeatedTime(ValueError):
         self.moments_s = first_s, second_s
 
 
-def time_parser(form: str, zone_name: str = "") -> Callable[[str], float]:
+def time_parser(form: str, zone_name: str = "", *, needs_zone: bool = False) -> Callable[[str], float]:
     """Return a converter of cells to Unix seconds. It raises ValueError.
 
     >>> time_parser("mdy", "Europe/Berlin")("6/1/2024 2:00 AM"), time_parser("ms")("1717200000500")
@@ -117,6 +117,8 @@ def time_parser(form: str, zone_name: str = "") -> Callable[[str], float]:
         except (ValueError, OverflowError):
             raise _invalid(cell, form) from None
         if moment.tzinfo is None:
+            if needs_zone:
+                raise ValueError(f"the time {cell.strip()!r:.60} has an empty or unknown zone")
             moment = moment.replace(tzinfo=zone)
         first_s = moment.timestamp()
         if isinstance(moment.tzinfo, timezone):  # a fixed offset

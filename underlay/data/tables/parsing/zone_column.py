@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 
 from underlay.data.tables.ambiguity import Choice, Question, column_argument
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.parsing.named_zones import names_a_zone
-from underlay.data.tables.parsing.times import moment_of
+from underlay.data.tables.parsing.times import moment_of, time_parser
 
 _HEADING = re.compile(r"tz(_cd)?|time[ _]?zone|utc[ _]?offset", re.IGNORECASE)
 
@@ -50,6 +50,12 @@ def column_question(layout: Layout, rows: Sequence[list[str]]) -> Question | Non
 def joins_zones(layout: Layout) -> bool:
     """Whether a column of zones is part of the time."""
     return len(layout.time) > 1 and bool(_HEADING.fullmatch(layout.names[layout.time[-1]]))
+
+
+def parser_of_times(layout: Layout) -> Callable[[str], float]:
+    """The `time_parser` of a table. With a column of zones, a time without one is invalid rather than UTC."""
+    needs_zone = joins_zones(layout) and layout.timezone in ("", "UTC")  # a saved schema states UTC
+    return time_parser(layout.time_format, layout.timezone, needs_zone=needs_zone)
 
 
 def _zone_column(time: tuple[int, ...], names: Sequence[str], sample: Columns, form: str) -> int:
