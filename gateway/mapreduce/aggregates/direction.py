@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from math import atan2, cos, degrees, hypot, radians, sin
+from math import atan2, cos, degrees, hypot, radians, sin, tau
 from typing import Any, NamedTuple
 
 from gateway.mapreduce.aggregates.aggregate import Aggregate, Number, decode, encode, number
@@ -47,11 +47,15 @@ class MeanDirection(Aggregate[_Components, Number | str, "float | None"]):
 
     def finish(self, state: _Components) -> float | None:
         east, north, plain = map(_MEAN.finish, state)
-        if plain is not None:
-            return float(plain) if east is None else None  # radians and degrees have no common mean
         if east is None or north is None or round(hypot(east, north), _DIGITS) == 0:
             return None
-        return round(degrees(atan2(east, north)) % 360, _DIGITS) % 360
+        angle = atan2(east, north)
+        if plain is None:
+            return round(degrees(angle) % 360, _DIGITS) % 360
+        if state[2].count < state[0].count:  # radians and degrees have no common mean
+            return None
+        angle = round(angle, _DIGITS + 2)  # noise must not turn 0 into a full circle
+        return round(angle if plain < 0 else angle % tau, _DIGITS)
 
     def pack(self, state: _Components) -> bytes:
         east, north, plain = state
@@ -64,7 +68,7 @@ class MeanDirection(Aggregate[_Components, Number | str, "float | None"]):
 
 
 class MeanOfRadians(MeanDirection):
-    """Takes each value with whether it is in radians. Those get a plain mean.
+    """Takes each value with whether it is in radians. Their mean is in radians too.
 
     It has the state of `MeanDirection`, so that a reducer does not need to know the unit.
     """
@@ -73,7 +77,7 @@ class MeanOfRadians(MeanDirection):
         angle, in_radians = value
         if not in_radians:
             return super().add(state, angle)
-        east, north, plain = state
+        east, north, plain = super().add(state, degrees(number(angle) % tau))
         return east, north, _MEAN.add(plain, number(angle))
 
 

@@ -2,7 +2,7 @@
 
 A ready-made job that selects a direction by name gets `MeanDirection` (see `query.series`). One that reads
 many kinds has summed them alike by the time it knows their names, so it can only leave a mean empty.
-Percentiles and radians are plain numbers, with a warning.
+Percentiles are plain numbers, with a warning.
 """
 
 from __future__ import annotations
@@ -10,6 +10,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
+from math import pi
 from shlex import quote
 from typing import Any
 from unicodedata import normalize
@@ -37,7 +38,7 @@ _UNNAMED_KINDS = ("value", "state", "sensor")
 
 
 def for_radians(job: Job) -> Job:
-    """A ready-made job whose mean is circular for degrees, and plain for radians."""
+    """A ready-made job whose mean is circular for both degrees and radians."""
     grouping = job.operator
     assert isinstance(grouping, Grouping)
     columns = [
@@ -83,19 +84,19 @@ def noting_directions(
         cells = unpack_value(row)
         spread = cells.pop(SPREAD, None) or {}
         if choice:
-            if _may_cross_north(cells, spread) and not names_radians(choice):
+            if _may_cross_north(cells, spread, pi if names_radians(choice) else 180):
                 cells |= dict.fromkeys(means)
             warnings[f"{problem}; use `job run resample --set how=mean_direction --set {quote(choice)}`"] = 1
         yield key, pack_value(cells)
 
 
-def _may_cross_north(row: dict[str, Any], spread: dict[str, Any]) -> bool:
+def _may_cross_north(row: dict[str, Any], spread: dict[str, Any], half_circle: float) -> bool:
     """False if a row's readings are known to lie within half a circle that excludes north."""
     if row.get("n") == 1 and "coverage" not in row:
         return False
     if spread.get("min") is None or spread.get("max") is None:
         return True
-    return bool(spread["max"] - spread["min"] >= 180)
+    return bool(spread["max"] - spread["min"] >= half_circle)
 
 
 def about_degrees(job: Job, units: UnitReport | None) -> Iterator[Diagnostic]:
@@ -115,9 +116,9 @@ def expects_radians(job: Job) -> bool:
 
 
 def about_radians(job: Job) -> Iterator[Diagnostic]:
-    if expects_radians(job):
-        hint = "For a circular mean, convert them to degrees."
-        yield rules.SUSPECT_SERIES(f"directions in radians are plain numbers; {_PLAIN}", hint)
+    if expects_radians(job) and job.filling and job.filling.method == "linear":
+        problem = "directions in radians are interpolated as plain numbers, also across north"
+        yield rules.SUSPECT_SERIES(problem, "Convert them to degrees.")
 
 
 def _has_plain_statistics(job: Job) -> bool:

@@ -1,5 +1,6 @@
 """Ready-made jobs do not give 180° as the mean of 340° and 20°."""
 
+from math import pi
 from pathlib import Path
 
 import pytest
@@ -45,7 +46,6 @@ def test_radians_have_no_mean_direction(tmp_path, heading, name, parameters, pro
     [
         ("WDIR", "percentiles", {"value": "WDIR"}, 1),
         ("wind_direction", "percentiles", {"kind": "wind_direction"}, 1),
-        ("wind_dir_rad", "hourly", {"kind": "wind_dir_rad"}, 1),
         ("DD (°)", "hourly", {"kind": "dd"}, 1),
         ("DD (°)", "hourly", {"value": "DD"}, 1),
         ("dir_radiation", "hourly", {"kind": "dir_radiation"}, 0),
@@ -60,13 +60,29 @@ def test_only_a_name_or_a_unit_causes_a_warning(tmp_path, heading, name, paramet
     assert [warning.code for warning in task_diagnostics(result)] == ["suspect-series"] * warnings
 
 
+@pytest.mark.parametrize(
+    ("heading", "kind", "angles", "mean"),
+    [
+        ("Wind Direction (rad)", "wind_direction", (6.1, 0.3), pytest.approx(3.2 - pi)),
+        ("Wind Direction (rad)", "wind_direction", (5, 6), 5.5),
+        ("wind_dir_rad", "wind_dir_rad", (6.1, 0.3), None),
+        ("wind_dir_rad", "wind_dir_rad", (5, 6), 5.5),
+    ],
+)
+def test_radians_across_north_get_no_plain_mean(tmp_path, heading, kind, angles, mean):
+    path = tmp_path / "vane.csv"
+    path.write_text(f"time,{heading}\n2025-05-01T10:00Z,{angles[0]}\n2025-05-01T10:10Z,{angles[1]}\n")
+    result = run_local(ready_made("hourly", {"kind": kind}), [path])
+    assert [row["mean"] for _, row in result.rows()] == [mean]
+
+
 @pytest.mark.parametrize("route", ["rows", "columns", "import"])
 @pytest.mark.parametrize("choice", [{"kind": "wind_direction"}, {"value": "Wind Direction"}])
-def test_hourly_takes_the_plain_mean_of_radians(tmp_path, monkeypatch, route, choice):
+def test_hourly_takes_the_circular_mean_of_radians(tmp_path, monkeypatch, route, choice):
     monkeypatch.chdir(tmp_path)
     if route == "columns":
         monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", 0)
-    readings = [("10:00", -3), ("10:10", -2.5), ("10:20", -0.5), ("12:00", 1)]
+    readings = [("10:00", -3), ("10:10", -2), ("10:20", -1), ("12:00", 1)]
     rows = "".join(f"2025-05-01T{time}Z,{angle},1\n" for time, angle in readings)
     name = written(f"time,Wind Direction (rad),speed\n{rows}")
     source = ready_made("hourly", choice | {"fill": "linear"})
