@@ -28,6 +28,8 @@ from underlay.data.meaning import base_unit, key_of, names_a_source, plain_names
 from underlay.data.tables.columns.event_logs import names_a_detector
 
 _DEPTH_MAX = 16
+_SPREADSHEET_DIGITS = 15
+"""Saving a workbook again may turn 0.10544100000000001 into 0.105441."""
 _TRUTH = {"true": 1, "false": 0, "True": 1, "False": 0}
 
 
@@ -37,23 +39,29 @@ def content_of(observation: Observation) -> bytes:
     return _content(observation, _converted(_identifying_fields(observation, ignored)))
 
 
-def says_the_same(one: Observation, other: Observation, ignored: Sequence[str] = ()) -> bool:
-    """Whether two observations with the same key have the same content. Either may omit the unit."""
+def says_the_same(one: Observation, other: Observation, ignored: Sequence[str] = (), digits: int = 0) -> bool:
+    """Whether two observations with the same key have the same content. Either may omit the unit.
+
+    With `digits`, only that many significant digits of a fraction count.
+    """
     ignored = (*ignored, *notes_of(one.payload).bookkeeping, *notes_of(other.payload).bookkeeping)
     fields = _identifying_fields(one, ignored)
     other_fields = _identifying_fields(other, ignored)
     if "unit" not in fields or "unit" not in other_fields:
         fields.pop("unit", None)
         other_fields.pop("unit", None)
-    return _content(one, _converted(fields)) == _content(other, _converted(other_fields))
+    fields, other_fields = _converted(fields), _converted(other_fields)
+    if digits:
+        fields, other_fields = _rounded(fields, digits), _rounded(other_fields, digits)
+    return _content(one, fields) == _content(other, other_fields)
 
 
 def is_imported_as(row: Observation, stored: Observation) -> bool:
-    """Like `says_the_same`, but either reading may have further columns.
+    """Like `says_the_same`, but either reading may have further columns, or have been through a spreadsheet.
 
     A file may also have a built-in sensor's reading in its decoded form.
     """
-    if says_the_same(row, stored, ignored=further_columns(row, stored)):
+    if says_the_same(row, stored, further_columns(row, stored), digits=_SPREADSHEET_DIGITS):
         return True
     return _uncatalogued_contents(stored)[0] in _uncatalogued_contents(row)
 
@@ -144,6 +152,11 @@ def _converted(fields: dict[str, Any]) -> dict[str, Any]:
         return fields
     unit = unit_name(fields["unit"])
     return fields | {"value": in_base_unit(fields["value"], unit), "unit": base_unit(unit)}
+
+
+def _rounded(fields: dict[str, Any], digits: int) -> dict[str, Any]:
+    fractions = {name: cell for name, cell in fields.items() if isinstance(cell, float) and cell % 1}
+    return fields | {name: float(f"{cell:.{digits}g}") for name, cell in fractions.items()}
 
 
 def _with_value(kind: str, fields: dict[str, Any]) -> dict[str, Any]:

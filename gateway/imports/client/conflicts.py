@@ -95,4 +95,6 @@ def _question(first: Conflict, count: int) -> Ambiguous:
 
 
 def _shown(payload: object) -> str:
+    if payload is None:
+        return "no value"
     return msgspec.json.encode(payload).decode()[:_SHOWN_CHARACTERS_MAX]

@@ -1,7 +1,8 @@
 """Finds the stored readings that have an imported reading's series and instant, but say something else.
 
-Events may share an instant, and a gap record has no value, so neither contradicts anything. Readings with
-different sequence numbers are different readings too.
+Events may share an instant, so they contradict nothing. Readings with different sequence numbers are
+different readings too. A missing value contradicts a stored one, because that is how a correction withdraws
+it. A value for a stored gap only fills it.
 
 The scripts only read, and may raise `DamagedBlock`. A *remainder* has the other cells of an imported row
 (`gateway.storage.import_records.tables`).
@@ -12,14 +13,14 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
-from functools import partial
 from itertools import groupby
 
 import numpy as np
 
 from edge.observation import Observation, series_prefix
+from gateway.devices.values import has_value
 from gateway.observations.formats.values import in_base_unit, unit_of
-from gateway.observations.readings import GAP_PAYLOAD, is_event, json_value, whole_value
+from gateway.observations.readings import is_event, json_value, whole_value
 from gateway.observations.validation import UNNUMBERED_MIN
 from gateway.storage.deletion.digests import Digests, block_digests, loose_digests
 from gateway.storage.deletion.messages import PreviewPart
@@ -53,7 +54,7 @@ class ConflictScripts:
                 if block.kind != REMAINDER_KIND:
                     yield self._compare_block(block)
         else:
-            values = filter(_has_value, (reading.observation for reading in self._readings))
+            values = filter(_is_state, (reading.observation for reading in self._readings))
             for _, rows in groupby(values, lambda row: (row.id.device, row.kind)):
                 yield self._compare_rows(list(rows))
 
@@ -64,7 +65,7 @@ class ConflictScripts:
         """Find the instants that need a closer look by column. A repeated import has none."""
         others = yield from _stored_at(block.series, block.t_event, skipped=block_digests(block))
         suspects = block.take(np.isin(block.t_event, [other.t_event for other in others.values()]))
-        rows = list(filter(_has_value, suspects.observations()))
+        rows = list(filter(_is_state, suspects.observations()))
         if rows:
             yield from self._compare_rows(rows)
 
@@ -75,11 +76,13 @@ class ConflictScripts:
         outdated = {
             key: old
             for key, old in stored.items()
-            if _has_value(old) and _is_contradicted(old, rows_by_time[old.t_event])
+            if _is_state(old) and _is_contradicted(old, rows_by_time[old.t_event])
         }
         outdated_by_time = _by_time(outdated.values())
         for row in rows:
-            rivals = list(filter(partial(_share_instant, row), outdated_by_time[row.t_event]))
+            rivals = [
+                old for old in outdated_by_time[row.t_event] if _share_instant(row, old) and has_value(old)
+            ]
             if rivals and not any(is_imported_as(row, old) for old in stored_by_time[row.t_event]):
                 self._count(row, rivals[0])
         if outdated:
@@ -94,7 +97,7 @@ class ConflictScripts:
     def _count(self, row: Observation, old: Observation) -> None:
         self._found.count += 1
         if self._found.first is None:
-            payloads = json_value(old.payload), json_value(row.payload)
+            payloads = json_value(old.payload), json_value(row.payload) if has_value(row) else None
             self._found.first = Conflict(row.id.device, row.kind, row.t_event, *payloads)
 
     def _outdate(self, readings: _Stored) -> None:
@@ -143,8 +146,8 @@ def _by_time(readings: Iterable[Observation]) -> defaultdict[float, list[Observa
     return by_time
 
 
-def _has_value(reading: Observation) -> bool:
-    return reading.payload != GAP_PAYLOAD and not is_event(reading.payload)
+def _is_state(reading: Observation) -> bool:
+    return not is_event(reading.payload)
 
 
 def _share_instant(row: Observation, old: Observation) -> bool:

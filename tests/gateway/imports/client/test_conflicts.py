@@ -112,13 +112,38 @@ def test_replace_also_settles_values_that_were_both_kept(gauge):
     assert gauge.stored() == [(0, 1), (1, 2)]
 
 
-def test_events_and_missing_values_contradict_nothing(gauge):
+def test_events_contradict_nothing(gauge):
     events = TableOptions(shape="events")
     gauge.load("bird", [(0, "tit")], table=events)
     assert gauge.load("bird", [(0, "wren")], table=events).new == 1
-    other = Gauge(gauge.service, gauge.file("", []).parent)
-    other.load("rain", [(0, 1), (1, "NaN"), (2, 3)])
-    assert other.load("rain", [(0, "NaN"), (1, 2), (2, 3)]).new == 1
+
+
+@pytest.mark.parametrize("size", [5, 100])
+@pytest.mark.parametrize("marker", ["NaN", -9999])
+@pytest.mark.parametrize(
+    ("header", "cells"),
+    [("rain,wind", lambda rain: (rain, 1)), ("kind,value", lambda rain: ("rain", rain))],
+    ids=["wide", "long"],
+)
+def test_a_value_fills_a_gap_but_a_missing_value_withdraws_one(gauge, header, cells, marker, size):
+    def load(missing, **options):
+        rows = [(minute, *cells(marker if minute in missing else minute)) for minute in range(size)]
+        return gauge.load(header, rows, **options)
+
+    load({1})
+    assert load(()).new == 1
+    with pytest.raises(Ambiguous, match=r"for 2 readings: .* and the files have no value"):
+        load({2, 3})
+    load({2, 3}, replace=True)
+    numbers = [value for _, value in gauge.stored() if isinstance(value, int)]
+    assert numbers == [minute for minute in range(size) if minute not in (2, 3)]
+
+
+def test_a_number_that_a_spreadsheet_has_rounded_is_the_same_reading(gauge):
+    gauge.load("rain", [(0, "0.10544100000000002"), (1, 2)])
+    assert gauge.load("rain", [(0, 0.105441), (1, 2)]).new == 0
+    with pytest.raises(Ambiguous):
+        gauge.load("rain", [(0, 0.10544100001), (1, 2)])
 
 
 @pytest.mark.parametrize("size", [3, 100])
