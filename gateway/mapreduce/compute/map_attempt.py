@@ -449,7 +449,9 @@ class MapAttempt:
             try:
                 if is_retry and index in suspects:
                     self._operator.collector().take(record)  # a trial that cannot corrupt the shared states
-                    counters.discard()
+                    # A function counts again below. A record counts its guessed value only once.
+                    if not self._skips_bad_values:
+                        counters.discard()
                 take(record)
             except Exception as error:
                 counters.discard()
