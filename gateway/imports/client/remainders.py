@@ -202,6 +202,7 @@ def _described(path: Path, layout: Layout, options: TableOptions) -> ImportedTab
             coded_spans_s={},
             copies=None,
             sections=(),
+            repeats_header=False,
             diagnostics=(),
         ),
         options=replace(options, device=""),

@@ -94,10 +94,10 @@ def may_have_repeats(selection: Selection, findings: Findings) -> bool:
     # Events are not compared, so only their order tells.
     if findings.repeated or findings.has_unordered_events:
         return True
-    # Bounds of time may hide the step back.
-    has_events = any(file.layout and file.layout.shape == "events" for file in findings.files)
+    # Bounds of time may hide the step back, and there need be none at a later header.
+    logs = [file.layout for file in findings.files if file.layout and file.layout.shape == "events"]
     has_bounds = (selection.since_s, selection.until_s) != (Selection().since_s, Selection().until_s)
-    return has_events and has_bounds
+    return any(has_bounds or layout.repeats_header or layout.sections for layout in logs)
 
 
 def plan_repeats(source: JobSource, plan: InputPlan, cluster: Workspace | None = None) -> InputPlan:

@@ -1,7 +1,8 @@
 """Reads tables to find the stretches of rows that each of them repeats. `stretches` has the rule.
 
 The first pass reads only devices, kinds and times. The second reads the tables in which the time of a series
-goes both forward and back. Such a table is compared in memory, with 24 bytes for a row and 4 for a cell.
+goes both forward and back, or may stand still at a repeated header. Such a table is compared in memory, with
+24 bytes for a row and 4 for a cell.
 """
 
 from __future__ import annotations
@@ -21,14 +22,15 @@ from gateway.mapreduce.duplicates.identity import Compared, WideColumn, fields_h
 from gateway.mapreduce.duplicates.passes import Extent, Task, Workspace, run_pass
 from gateway.mapreduce.duplicates.stretches import Repeats, find_repeats, row_type
 from underlay.data.tables.checking.profile import Coded, Profile, hashed, turns
-from underlay.data.tables.detecting.headers import first_rows
+from underlay.data.tables.detecting.headers import first_rows, later_header_lines
 from underlay.data.tables.parsing.repeated_hours import may_be_local_time
 from underlay.data.tables.parsing.rows import time_cell
 
 
 def repeats_of(tables: Sequence[Compared], workspace: Workspace) -> Iterator[tuple[Compared, Repeats]]:
     """Yield each table that repeats a stretch of its rows. Raises BadFile."""
-    tables = _with_steps_back(tables, workspace)
+    header_lines = _candidates(tables, workspace)
+    tables = [table for table in tables if table.number in header_lines]
     if not tables:
         return
     extents: dict[int, list[Extent]] = defaultdict(list)
@@ -45,19 +47,30 @@ def repeats_of(tables: Sequence[Compared], workspace: Workspace) -> Iterator[tup
             cells=cell_counts[table.number],
             has_local_times=_has_local_times(table),
             has_events=table.layout.shape == "events",
+            header_lines=header_lines[table.number],
         )
         (repeats,) = workspace.read(compare, [extents[table.number]])
         if len(repeats.lines):
             yield table, repeats
 
 
-def _with_steps_back(tables: Sequence[Compared], workspace: Workspace) -> list[Compared]:
+def _candidates(tables: Sequence[Compared], workspace: Workspace) -> dict[int, list[int]]:
+    """The numbers of the tables that may have repeats, each with the lines of its later headers."""
     profile = Profile()
     for keys, rows in run_pass(_profile_of, list(map(only_times, tables)), workspace):
         profile.merge(keys, rows)
-    turning = zip(profile.rows, turns(profile.table), strict=True)
-    numbers = {int(number) for (number, _, _), has_turn in turning if has_turn}
-    return [table for table in tables if table.number in numbers]
+    numbers = np.array([int(number) for number, _, _ in profile.rows])
+    turning = set(numbers[turns(profile.table)].tolist())
+    suspects = set(numbers[profile.table["suspect"]].tolist())
+    candidates = {}
+    for table in tables:
+        lines = []
+        # Events often share an instant, so a header between two of them shows nothing.
+        if table.number in suspects and table.layout.shape == "readings":
+            lines = later_header_lines(table.file.file, table.layout)
+        if lines or table.number in turning:
+            candidates[table.number] = lines
+    return candidates
 
 
 def _profile_of(task: Task) -> tuple[list[Any], NDArray[Any]]:

@@ -8,6 +8,11 @@ instant. A pass is a *repeat* if it agrees at two successive instants, and its e
     rain    1  2  4 |  2  4  3        rain    1  1  1  1
     copy               x  x           no step back, so these are four tips of a gauge
 
+A download in the opposite order, which steps back at least three times in succession, is one pass.
+
+A single shared instant is evidence only at a *seam*: a repeated header divides two downloads, and one of them
+ends at the instant at which the other begins.
+
 Time also steps back for other reasons, and then values may agree by chance. So these are no repeats:
 
 - Any pass of a series that is not mostly in the order of time.
@@ -20,7 +25,7 @@ A pass that has other values less often is *doubtful*: it may be a corrected dow
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from math import ceil
 from typing import Any, NamedTuple
 
@@ -33,6 +38,8 @@ from underlay.data.tables.parsing.repeated_hours import is_repeated_somewhere
 
 _ROWS_MAX = 1 << 19
 """Series are compared in groups of about this many rows."""
+_REVERSED_STEPS_MIN = 3
+"""Fewer steps back in succession may be late rows."""
 _HOUR_S = 3600
 _CLOCK_CHANGE_HOURS = (22, 23, 0, 1, 2, 3)
 
@@ -51,13 +58,16 @@ class Repeats(NamedTuple):
     """In a doubtful pass, an earlier line and the later one that has other values."""
 
 
-def find_repeats(data: bytes, *, cells: int, has_local_times: bool, has_events: bool) -> Repeats:
+def find_repeats(
+    data: bytes, *, cells: int, has_local_times: bool, has_events: bool, header_lines: Sequence[int] = ()
+) -> Repeats:
     """Compare the rows of a table, which `data` has as `row_type(cells)` in any order."""
     rows = np.frombuffer(data, row_type(cells))
     lines = [np.empty(0, np.int64)]
     differing: list[tuple[int, int]] = []
     for group in _groups(rows):
-        repeats = _repeats_in(group, has_local_times=has_local_times, has_events=has_events)
+        downloads = np.searchsorted(header_lines, group["line"])
+        repeats = _repeats_in(group, downloads, has_local_times=has_local_times, has_events=has_events)
         lines.append(repeats.lines)
         if repeats.differing:
             differing.append(repeats.differing)
@@ -84,10 +94,14 @@ class _Visits(NamedTuple):
     passes: Integers
     is_ordered: Mask
     """Whether the visit's series is mostly in the order of time."""
+    edge: Integers
+    """See `_edges`."""
 
 
-def _repeats_in(rows: NDArray[Any], *, has_local_times: bool, has_events: bool) -> Repeats:
-    visits = _visits_of(rows)
+def _repeats_in(
+    rows: NDArray[Any], downloads: Integers, *, has_local_times: bool, has_events: bool
+) -> Repeats:
+    visits = _visits_of(rows, downloads)
     passes = visits.passes
     earlier, later, copies = _equal_rows(rows, visits)
     agrees = np.zeros(len(passes), bool)
@@ -123,29 +137,77 @@ def _repeats_in(rows: NDArray[Any], *, has_local_times: bool, has_events: bool) 
         other = np.flatnonzero(keys == repeated_keys[doubts[0]])[0]
         earlier_line, later_line = rows["line"][visits.first_row[[other, doubts[0]]]].tolist()
         differing = earlier_line, later_line
-    return Repeats(rows["line"][copies[is_repeat[passes[visits.of_row[later]]]]], differing)
+    earlier_visits, later_visits = visits.of_row[earlier], visits.of_row[later]
+    is_seam = (visits.edge[earlier_visits] * visits.edge[later_visits] < 0) & visits.is_ordered[later_visits]
+    return Repeats(rows["line"][copies[is_repeat[passes[later_visits]] | is_seam]], differing)
 
 
-def _visits_of(rows: NDArray[Any]) -> _Visits:
+def _visits_of(rows: NDArray[Any], downloads: Integers) -> _Visits:
+    """`downloads` counts the later headers above each row."""
+    edges = _edges(rows, downloads)
     starts_visit = starts_run(rows["series"], rows["time_s"])
+    starts_visit[_second_rows_of_turns(rows, np.flatnonzero(starts_visit))] = True
+    starts_visit |= starts_run(downloads) & (edges != 0) & (np.roll(edges, 1) != 0)
     first_row = np.flatnonzero(starts_visit)
     times_s = rows["time_s"][first_row]
-    starts_series = starts_run(rows["series"][first_row])
-    series = np.cumsum(starts_series) - 1
+    series, steps = _steps(rows, first_row)
 
     by_time = np.lexsort((times_s, series))
     instant = np.empty(len(first_row), np.int64)
     instant[by_time] = np.cumsum(starts_run(series[by_time], times_s[by_time])) - 1
 
-    # A table may begin with its newest row, so "back" is the direction that a series takes less often.
-    steps = np.where(starts_series, 0, np.sign(times_s - np.roll(times_s, 1)))
-    rises = np.bincount(series, steps > 0)
-    falls = np.bincount(series, steps < 0)
-    back = np.where(rises >= falls, -1, 1)
-    passes = np.cumsum(starts_series | (steps == back[series])) - 1
+    is_reversed = _is_reversed(steps)
+    turns_around = (is_reversed != np.roll(is_reversed, 1)) & (np.roll(steps, 1) != 0)
+    starts_pass = ((steps <= 0) & ~is_reversed) | turns_around
     # In random order, every other step is back. In 10 11 10 11 10 11, two of five are.
-    is_ordered = 2 * np.minimum(rises, falls) <= np.maximum(rises, falls) + 1
-    return _Visits(np.cumsum(starts_visit) - 1, first_row, times_s, instant, passes, is_ordered[series])
+    is_ordered = 2 * np.bincount(series, starts_pass & (steps != 0)) <= np.bincount(series, ~starts_pass) + 1
+    of_row, passes = np.cumsum(starts_visit) - 1, np.cumsum(starts_pass) - 1
+    return _Visits(of_row, first_row, times_s, instant, passes, is_ordered[series], edges[first_row])
+
+
+def _steps(rows: NDArray[Any], first_row: Integers) -> tuple[Integers, Integers]:
+    """Number each visit's series, and give its step from the previous visit: 1 forward, -1 back, or 0."""
+    times_s = rows["time_s"][first_row]
+    starts_series = starts_run(rows["series"][first_row])
+    series = np.cumsum(starts_series) - 1
+    steps = np.where(starts_series, 0, np.sign(times_s - np.roll(times_s, 1))).astype(np.int64)
+    # A table may begin with its newest row, so "back" is the direction that a series takes less often.
+    return series, np.where(np.bincount(series, steps) >= 0, 1, -1)[series] * steps
+
+
+def _is_reversed(steps: Integers) -> Mask:
+    """Whether each step belongs to a download in the opposite order."""
+    runs = first_of_run(steps)
+    is_reversed: Mask = (steps < 0) & (np.bincount(runs)[runs] >= _REVERSED_STEPS_MIN)
+    return is_reversed
+
+
+def _second_rows_of_turns(rows: NDArray[Any], first_row: Integers) -> Integers:
+    """Find where the next download begins in 1 2 3 4 4 3 2 1.
+
+    If the series has several rows at an instant elsewhere, these two may be tips of a gauge.
+    """
+    series, steps = _steps(rows, first_row)
+    is_reversed = _is_reversed(steps)
+    sizes = np.diff(first_row, append=len(rows))
+    is_turn = (steps * np.roll(steps, -1) < 0) & (is_reversed | np.roll(is_reversed, -1)) & (sizes == 2)
+    has_tips = np.bincount(series, (sizes > 1) & ~is_turn) > 0
+    second_rows: Integers = first_row[is_turn & ~has_tips[series]] + 1
+    return second_rows
+
+
+def _edges(rows: NDArray[Any], downloads: Integers) -> Integers:
+    """For each row, -1 at the earliest instant of its series in its download, and 1 at the latest.
+
+    It is 0 between them, and if they are the same, as for a logger that writes a header above every row.
+    """
+    starts = starts_run(rows["series"], downloads)
+    numbers = np.cumsum(starts) - 1
+    times_s = rows["time_s"]
+    is_earliest = times_s == np.minimum.reduceat(times_s, np.flatnonzero(starts))[numbers]
+    is_latest = times_s == np.maximum.reduceat(times_s, np.flatnonzero(starts))[numbers]
+    edges: Integers = is_latest.astype(np.int64) - is_earliest
+    return edges
 
 
 def _equal_rows(rows: NDArray[Any], visits: _Visits) -> tuple[Integers, Integers, Integers]:

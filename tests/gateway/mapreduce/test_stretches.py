@@ -12,12 +12,16 @@ CLOCKS_GO_BACK_S = 1_761_444_000
 """02:00 on 26 October 2025, read as UTC."""
 
 
-def repeats(rows, *, has_local_times=False, has_events=False):
+def repeats(rows, *, has_local_times=False, has_events=False, header_lines=()):
     """`rows` are a series, a time and cells. Their lines begin at 1."""
     cells = len(rows[0]) - 2
     table = np.array([(row[0], row[1], line, row[2:]) for line, row in enumerate(rows, 1)], row_type(cells))
     found = find_repeats(
-        table[::-1].tobytes(), cells=cells, has_local_times=has_local_times, has_events=has_events
+        table[::-1].tobytes(),
+        cells=cells,
+        has_local_times=has_local_times,
+        has_events=has_events,
+        header_lines=header_lines,
     )
     return sorted(found.lines.tolist()), found.differing
 
@@ -40,6 +44,12 @@ def series(text):
         pytest.param("1:1 2:2 1:1 2:2 2:2", [3, 4], id="a download that ends between two tips"),
         pytest.param("1:1,0 2:2,0 3:3,0 2:2,7 3:3,7", [2, 3], id="the row with a further cell stays"),
         pytest.param("1:1,7 2:1,7 1:1,8 2:1,8 1:1,7 2:1,7 3:1,7", [5, 6], id="one of two depths again"),
+        pytest.param("1:1 2:2 3:3 4:4 6:6 5:5 4:4 3:3", [7, 8], id="oldest first, then newest first"),
+        pytest.param("4:4 3:3 2:2 1:1 3:3 4:4 5:5 6:6", [5, 6], id="newest first, then oldest first"),
+        pytest.param("1:1 2:2 3:3 4:4 4:4 3:3 2:2 1:1", [5, 6, 7, 8], id="the same rows in reverse"),
+        pytest.param("4:4 3:3 2:2 1:1 1:1 2:2 3:3 4:4 5:5", [5, 6, 7, 8], id="a longer download in reverse"),
+        pytest.param("1:2 1:2 2:2 3:2 4:2 5:2 5:2 4:2 3:2 2:2", [8, 9, 10], id="tips at the turn"),
+        pytest.param("1:1 2:2 3:3 4:4 5:5 4:6 3:7 2:8 1:1", [], id="other values in reverse"),
         pytest.param("1:2 1:2 2:2 2:2 3:2", [], id="tips of a gauge"),
         pytest.param("1:2 2:2 3:2 2:2 4:2", [], id="one late tip"),
         pytest.param("1:2 2:2 3:2 2:2 4:2 5:2 6:2 5:2 7:2", [], id="two late tips"),
@@ -49,6 +59,28 @@ def series(text):
 )
 def test_which_rows_are_copies(rows, copies):
     assert repeats(series(rows)) == (copies, None)
+
+
+@pytest.mark.parametrize(
+    ("rows", "copies"),
+    [
+        pytest.param("1:1 2:2 | 2:2 3:3", [4], id="oldest first"),
+        pytest.param("2:2 1:1 | 3:3 2:2", [5], id="newest first"),
+        pytest.param("1:1 2:2 3:3 | 6:6 5:5 4:4 3:3", [8], id="opposite orders"),
+        pytest.param("1:1 2:2 | 2:2 3:3 | 3:3 4:4", [4, 7], id="three downloads"),
+        pytest.param("1:2 2:2 2:2 | 2:2 2:2 3:2", [5, 6], id="two tips in both downloads"),
+        pytest.param("1:2 2:2 | 2:2 2:2 3:2", [4], id="a download that ends between two tips"),
+        pytest.param("1:1 2:2 | 2:5 3:3", [], id="another value"),
+        pytest.param("1:2 2:2 2:2 | 3:2 3:2 4:2", [], id="tips beside the header"),
+        pytest.param("1:2 | 2:2 | 2:2 | 3:2", [], id="a header above every tip"),
+    ],
+)
+def test_one_shared_instant_counts_once_if_a_header_divides_the_downloads(rows, copies):
+    """`|` is a repeated header."""
+    header_lines = [line for line, row in enumerate(rows.split(), 1) if row == "|"]
+    of_another_series = rows.replace("|", "0:0")
+    table = [(int(line in header_lines), *row[1:]) for line, row in enumerate(series(of_another_series), 1)]
+    assert repeats(table, header_lines=header_lines) == (copies, None)
 
 
 def test_a_stretch_with_a_corrected_value_is_doubtful_unless_it_has_events():
@@ -87,4 +119,16 @@ def test_appended_downloads_give_their_log(seed, monkeypatch):
         rows += sorted((row for row in log if start <= row[1] < end), key=order)
     copies, differing = repeats(rows)
     assert sorted(row for line, row in enumerate(rows, 1) if line not in copies) == sorted(log)
+    assert differing is None
+
+
+@pytest.mark.sweep(50)
+def test_two_downloads_in_any_order_give_their_log(seed):
+    rng = Random(seed)
+    log = [(device, time_s, rng.choice([1, 1, 2])) for time_s in range(40) for device in range(2)]
+    rows = []
+    for start, end in ((0, 20), (rng.choice([0, 5, 17, 18]), rng.choice([22, 23, 40]))):
+        rows += [row for row in log if start <= row[1] < end][:: rng.choice([1, -1])]
+    copies, differing = repeats(rows)
+    assert sorted(row for line, row in enumerate(rows, 1) if line not in copies) == sorted(set(rows))
     assert differing is None

@@ -287,7 +287,7 @@ def _completed_alike(
     with blaming(first):
         layout, rows, whole = _examined(first, shared, options)
     files = {first: layout}
-    model = replace(layout, sections=(), diagnostics=shared.diagnostics)
+    model = replace(layout, sections=(), repeats_header=False, diagnostics=shared.diagnostics)
     search_other = partial(_searched_like, model=model, options=options)
     files.update(zip(others, each_file(search_other, others), strict=True))
     if _needs_series_check(layout, options):

@@ -170,7 +170,15 @@ def with_sections(path: Path, layout: Layout) -> Layout:
     if repeat_line and has_preamble:
         hint = "If the lines above it name another device, split the file there."
         layout = layout.noting(rules.MIXED_SERIES(f"the header is repeated in line {repeat_line}", hint))
-    return replace(layout, sections=tuple(sections))
+    return replace(layout, sections=tuple(sections), repeats_header=bool(repeat_line))
+
+
+@reads_file
+def later_header_lines(path: Path, layout: Layout) -> list[int]:
+    """The lines in which a header follows rows, as where a download was appended."""
+    if not (layout.repeats_header or layout.sections):
+        return []
+    return [line for line, _ in _later_headers(path, layout, recurring_heading(layout))]
 
 
 def _later_headers(path: Path, layout: Layout, heading: str) -> Iterator[tuple[int, tuple[str, ...]]]:
