@@ -29,9 +29,11 @@ from gateway.mapreduce.output.codes import check_codes
 from gateway.mapreduce.output.copies import about_copies
 from gateway.mapreduce.output.results import iso_time
 from underlay.data.rules import CONFLICTS, NON_NUMERIC
+from underlay.data.tables.ambiguity import Choice
 from underlay.data.tables.checking.file_devices import about_file_devices
-from underlay.data.tables.checking.series_rules import AS_EVENTS, as_device, device_option, names_nothing
+from underlay.data.tables.checking.series_rules import AS_EVENTS, as_device, names_nothing
 from underlay.data.tables.columns.devices import may_name_devices
+from underlay.data.tables.columns.stated_columns import has_columns
 from underlay.data.tables.detecting.headers import first_rows, has_rows
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.parsing.repeated_hours import is_repeated_somewhere, may_be_local_time
@@ -103,7 +105,8 @@ def _about_conflicts(source: JobSource, findings: Findings, keep_flag: str) -> D
     one, other = pair
     record = one.record
     problem = describe_conflict(job, findings, one, other)
-    hint = _candidates(one, other, pinned=bool(job.table.schema))
+    devices = _device_choices(one, other, findings)
+    hint = _candidates(one, other, devices, pinned=bool(job.table.schema))
     if not hint:
         is_weighted = isinstance(job.operator, Grouping) and job.operator.time_weighted
         effect = "the largest value holds" if is_weighted else "all count"
@@ -126,11 +129,17 @@ def _about_conflicts(source: JobSource, findings: Findings, keep_flag: str) -> D
             "State the zone with --timezone AREA/CITY.\nIf that is not the cause, "
             "the rows are events or come from different devices"
         )
+    choices = [] if job.table.schema else devices[:_CHOICES_MAX]
+    raise AmbiguousFile(f"{problem}\n{advice}", [*choices, AS_EVENTS])
+
+
+def _device_choices(one: Place, other: Place, findings: Findings) -> list[Choice]:
+    """A choice for each column that separates two rows, and that all files have."""
     layout = other.split.layout
     assert layout is not None
-    columns = [] if job.table.schema else differing_columns(one, other)
-    choices = [as_device(layout, [layout.names.index(name)]) for name in columns[:_CHOICES_MAX]]
-    raise AmbiguousFile(f"{problem}\n{advice}", [*choices, AS_EVENTS])
+    headers = [file.layout.names for file in findings.files if file.layout]
+    choices = (as_device(layout, [layout.names.index(name)]) for name in differing_columns(one, other))
+    return [choice for choice in choices if all(has_columns(names, choice.options) for names in headers)]
 
 
 def describe_conflict(job: Job, findings: Findings, one: Place, other: Place) -> str:
@@ -239,17 +248,17 @@ def differing_columns(one: Place, other: Place) -> list[str]:
     return [name for name, cell in other.cells.items() if name not in ignored and one.cells.get(name) != cell]
 
 
-def _candidates(one: Place, other: Place, *, pinned: bool) -> str:
+def _candidates(one: Place, other: Place, devices: list[Choice], *, pinned: bool) -> str:
     """Name the columns, files or folders that could separate two rows."""
-    layout = other.split.layout
     columns = differing_columns(one, other)
     candidates = []
-    if layout and columns:
-        option = shlex.quote(device_option(layout, [layout.names.index(columns[0])]))
+    if columns:
         if pinned:
             remedy = "give it the role `device` in the schema"
+        elif devices:
+            remedy = f"use {shlex.join(devices[0].flags())}"
         else:
-            remedy = f"use --columns {option}"
+            remedy = "read the files that have it on their own"
         candidates.append(
             f"The rows differ in {', '.join(map(repr, columns))}. If that identifies devices, {remedy}."
         )

@@ -18,6 +18,7 @@ from tests.gateway.imports.client.list_store import Store, answer, written
 from tests.gateway.mapreduce.scene import IMPORT, Scene
 from underlay.data.tables.ambiguity import Ambiguous
 from underlay.data.tables.options import TableOptions
+from underlay.data.tables.series import meanings_of
 from underlay.errors import InputError
 
 pytestmark = pytest.mark.integration
@@ -46,6 +47,8 @@ INPUTS = {
     "wide": {"a.csv": table("rain,wind", *(f"{row},7.5" for row in APPENDED))},
     "long": {"a.csv": table("device,kind,value", *LONG)},
     "with both headers": {"a.csv": table("rain", *APPENDED[:3]) + table("rain", *APPENDED[3:])},
+    "one instant at a header": {"a.csv": table("rain", *APPENDED[:3]) + table("rain", *APPENDED[4:])},
+    "in opposite orders": {"a.csv": table("rain", *APPENDED[:3], "13,3", *APPENDED[2::-1])},
     "also in another file": {
         "a.csv": table("device,kind,value", *LONG),
         "b.csv": table("device,kind,value", *LONG[:3]),
@@ -207,3 +210,55 @@ def test_sql_stops_if_it_adds_up_values_about_which_files_disagree(query, is_lar
 )
 def test_sql_runs_if_its_result_does_not_depend_on_the_disagreement(query, result):
     assert sql(query, write(CORRECTED)) == result
+
+
+def closed_log(counter, last_rain=""):
+    """A logger's download, which ends with two events at one instant."""
+    rows = [f"{hour:02},{hour},0.5," for hour in range(1, 21)]
+    return table(
+        f"{counter},rain,event", *rows, f"21,21,{last_rain},open", f"21,22,{last_rain},stop"
+    ).replace("02:00Z,2,0.5,", "02:00Z,2,0.5,open")
+
+
+def test_a_conflict_stops_only_a_job_that_reads_its_column():
+    paths = write({"a.csv": closed_log("battery")})
+    assert job("resample", SUM, paths) == 10
+    with pytest.raises(Ambiguous, match="several values"):
+        job("resample", SUM | {"kind": "battery"}, paths)
+    with pytest.raises(Ambiguous, match="several values"):
+        job("resample", SUM, write({"a.csv": closed_log("battery", last_rain="1")}))
+
+
+def test_a_row_id_is_no_reading_and_so_no_conflict():
+    paths = write({"a.csv": closed_log("Water RowID")})
+    store = Store()
+    store.add(*paths)
+    assert store.job(source_of("resample", SUM))[0][-2:] == (20, 10)
+    assert sql("select count(distinct kind) from readings", paths) == 1
+    assert sql('select max("Water RowID") from source', paths) == 22
+
+
+@pytest.mark.parametrize("hours", [[10] * 6, [10, 11, 12, 13, 14, 15]], ids=["one time", "in turn"])
+def test_a_row_id_that_names_places_is_no_row_number(hours):
+    row_ids = range(1, 7) if len(set(hours)) == 1 else [1, 2, 3, 1, 2, 3]
+    rows = (f"{hour},{row_id},0.5" for hour, row_id in zip(hours, row_ids, strict=True))
+    (path,) = write({"a.csv": table("Row ID,rain", *rows)})
+    (layout,) = meanings_of([path], TableOptions())
+    assert not layout.bookkeeping
+
+
+@pytest.mark.parametrize(
+    "conflicting",
+    [closed_log("battery"), table("battery,rain,event", "10,1,1,open", "11,2,1,shut", "11,3,1,stop")],
+    ids=["in the sample", "found by the job"],
+)
+def test_no_choice_names_a_column_that_another_file_lacks(conflicting):
+    paths = write({"a.csv": table("battery,rain", "22,1,1"), "b.csv": conflicting})
+    parameters = SUM | {"kind": "battery"}
+    with pytest.raises(Ambiguous) as alone:
+        job("resample", parameters, paths[1:])
+    assert "event" in alone.value.choices[0].options.column_map()["device"]
+    with pytest.raises(Ambiguous) as together:
+        job("resample", parameters, paths)
+    assert [choice.options for choice in together.value.choices] == [TableOptions(shape="events")]
+    assert "--columns" not in together.value.problem

@@ -54,6 +54,8 @@ class Question(msgspec.Struct, frozen=True):
     """The columns that probably belong to the device, if the rows suggest only one answer."""
     is_clear: bool = False
     """Whether no other answer is plausible for these rows. Fewer rows might suggest a different answer."""
+    columns: tuple[int, ...] = ()
+    """If only a few rows raise the question, the columns of values that it concerns. Empty means all."""
 
 
 class Ambiguous(InputError):

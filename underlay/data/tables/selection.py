@@ -19,6 +19,7 @@ from underlay.data.tables.ambiguity import Ambiguous, Question
 from underlay.data.tables.checking.file_rules import apart
 from underlay.data.tables.columns.column_types import no_numbers_error
 from underlay.data.tables.columns.event_logs import EVENT_KIND
+from underlay.data.tables.columns.stated_columns import has_columns
 from underlay.data.tables.columns.time_columns import NoTimeColumn
 from underlay.data.tables.columns.views import (
     EVERYTHING,
@@ -39,6 +40,7 @@ from underlay.data.tables.parsing.cells import AmbiguousNumber, decimal_sign
 from underlay.data.tables.parsing.undated import checked_clock, checked_year, needs_leap_year
 from underlay.data.tables.parsing.yearless import in_leap_year
 from underlay.data.tables.series import in_one_unit, meanings_of
+from underlay.errors import InputError
 
 
 def layouts_for(
@@ -72,7 +74,9 @@ def layouts_for(
         if wanted.time:
             layout = checked_clock(path, layout, needs_order=wanted.gaps)
             layout = checked_year(path, layout)
-        _check_questions(path, layout, options, missed, wanted)
+        question = _open_question(layout, options, missed, wanted)
+        if question:
+            raise _error_of(question, path, meanings)
         if layout.kind_name == EVENT_KIND and kind not in ("", EVENT_KIND) and not options.kind:
             with blaming(path):
                 raise no_numbers_error(layout.names, zip(*first_rows(path, layout), strict=False))
@@ -112,27 +116,42 @@ def _decimal_signs_read(paths: Sequence[Path], options: TableOptions, kind: str,
     return signs
 
 
-def _check_questions(
-    path: Path, layout: Layout, options: TableOptions, missed: MissedKeys, wanted: Wanted
-) -> None:
-    """Raise Ambiguous for the first open question that affects the job."""
+def _open_question(
+    layout: Layout, options: TableOptions, missed: MissedKeys, wanted: Wanted
+) -> Question | None:
+    """The first question that affects the job."""
     questions = list(layout.questions)
     if not options.schema:
         values = possible_values(layout, wanted)
         if len(values) > 1:
             questions.append(value_question(layout, values))
-    for question in questions:
-        if _affects(question, missed, wanted):
-            raise Ambiguous(question.problem, question.choices, file=path)
+    return next((question for question in questions if _affects(question, layout, missed, wanted)), None)
 
 
-def _affects(question: Question, missed: MissedKeys, wanted: Wanted) -> bool:
+def _error_of(question: Question, path: Path, layouts: Sequence[Layout]) -> InputError:
+    """Offer only the choices that fit all files, because an option applies to each of them."""
+    choices = [
+        choice
+        for choice in question.choices
+        if all(has_columns(layout.names, choice.options) for layout in layouts)
+    ]
+    if question.choices and not choices:
+        hint = "other files lack these columns, so read this file on its own"
+        return InputError(question.problem, file=path, hint=hint)
+    return Ambiguous(question.problem, choices, file=path)
+
+
+def _affects(question: Question, layout: Layout, missed: MissedKeys, wanted: Wanted) -> bool:
     if question.about == "date":
         return wanted.needs_dates
     if question.about == "time":
         return wanted.time
     if question.about == "value":
         return "value" in wanted.attributes
+    if question.columns and layout.wide and wanted.is_complete:
+        read = columns_read(layout, wanted)
+        if read and read.isdisjoint(question.columns):
+            return False
     if missed == "add":
         return bool(question.likely)
     return missed in ("stop", "add-or-stop")

@@ -23,11 +23,12 @@ from statistics import fmean
 
 import numpy as np
 from msgspec.structs import replace
+from numpy.typing import NDArray
 
 from underlay.data import rules
 from underlay.data.meaning import QUANTITIES, is_one_of
 from underlay.data.tables.ambiguity import Choice, Question, column_argument
-from underlay.data.tables.checking.profile import Coded, Hashes, hashed, shared_instants
+from underlay.data.tables.checking.profile import Coded, Hashes, hashed, shared_instants, surplus
 from underlay.data.tables.columns.devices import may_be_a_code, may_name_devices, with_device_columns
 from underlay.data.tables.columns.headings import ROW_COUNTER, heading_of, listed, platform_of
 from underlay.data.tables.columns.roles import is_standard
@@ -184,13 +185,22 @@ class _Sample:
             return []  # no instant occurs twice
         conflicting: set[int] = set()
         for at in self.values:
-            cells, codes = self.column(at)
-            filled = np.array([bool(cell.strip()) for cell in cells])[codes]
+            filled = self._is_filled(at)
             _, conflicts = shared_instants(instants[filled], self.hashes(at)[filled])
             conflicting.update(conflicts.tolist())
         return [
             row for row, instant in zip(self.rows, instants.tolist(), strict=True) if instant in conflicting
         ]
+
+    def filled_twice(self) -> tuple[int, ...]:
+        """The columns of values in which a series has two cells at one instant."""
+        instants = self.hashes(*self.known, *self.layout.time)
+        return tuple(at for at in self.values if len(surplus(instants[self._is_filled(at)])))
+
+    def _is_filled(self, at: int) -> NDArray[np.bool_]:
+        cells, codes = self.column(at)
+        is_filled: NDArray[np.bool_] = np.array([bool(cell.strip()) for cell in cells])[codes]
+        return is_filled
 
     def successive(self, *keys: int) -> list[tuple[int, list[str], list[str]]]:
         """Each pair of consecutive rows within a series, as (hash of the series, earlier row, later row)."""
@@ -346,7 +356,8 @@ def _about_conflicts(sample: _Sample, keys: list[int], *, stated: bool) -> Quest
         return None
     problem = f"a series has several values at {time_cell(clashing.rows[0], layout)}"
     devices = [as_device(layout, [*keys, *choice]) for choice in choices[:4]]
-    return Question("device", problem, (*devices, AS_EVENTS), likely=likely, is_clear=is_clear)
+    columns = () if are_conflicts_common or keys else clashing.filled_twice()
+    return Question("device", problem, (*devices, AS_EVENTS), likely, is_clear, columns)
 
 
 def _are_equivalent(sample: _Sample, keys: list[int], choices: list[tuple[int, ...]]) -> bool:

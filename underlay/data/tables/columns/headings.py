@@ -34,6 +34,7 @@ _TRAILING_NUMBER = re.compile(r"\s*[(\[](\d+)[)\]]$")
 _SERIAL_NUMBER = re.compile(r"\s*\([^()]*S/N[^()]*\)")
 _HEADING_LETTERS_MAX = 1000
 ROW_COUNTER = re.compile(r"#|no\.?|nr\.?|row|index|record|entry_id|unnamed: 0", re.IGNORECASE)
+ROW_ID = re.compile(r"(?<![a-z])row[ ._]?id$", re.IGNORECASE)
 
 
 @lru_cache(maxsize=1024)

@@ -39,6 +39,7 @@ from underlay.data.tables.columns.devices import further_device_columns, with_de
 from underlay.data.tables.columns.event_logs import EVENT_KIND
 from underlay.data.tables.columns.headings import (
     ROW_COUNTER,
+    ROW_ID,
     SPELLINGS,
     by_spelling,
     distinct_fields,
@@ -491,7 +492,7 @@ class _Table:
         places = [at for at in places if names[at] and self._has_readings(at)]
         # Leave out empty device columns, and row counters unless nothing else remains.
         places = [at for at in places if any(self._sample[at]) or not is_one_of(names[at], DEVICE_NAMES)]
-        places = [at for at in places if not ROW_COUNTER.fullmatch(names[at])] or places
+        places = [at for at in places if not self._is_named_as_counter(at)] or places
         return [replace(self._field(self._kinds_and_units.kind_of(at), at), numeric=True) for at in places]
 
     def long_fields(self) -> list[Field]:
@@ -535,7 +536,18 @@ class _Table:
     def _numbers_rows(self, at: int) -> bool:
         """Whether a heading says so. Without a header, the first column does if it counts up by one."""
         if self._names[at] != "1" or at > 0:
+            return self._is_named_as_counter(at)
+        return self._counts_up(at)
+
+    def _is_named_as_counter(self, at: int) -> bool:
+        """A `Row ID` may also name the rows of a vineyard. Then its numbers recur, or share a time."""
+        if not ROW_ID.search(self._names[at]):
             return bool(ROW_COUNTER.fullmatch(self._names[at]))
+        cells = self._sample[at]
+        times = set(zip(*(self._sample[place] for place in self.time), strict=True))
+        return self._counts_up(at) and len(set(cells)) == len(cells) and 2 * len(times) > len(cells)
+
+    def _counts_up(self, at: int) -> bool:
         numbers = [int(cell) for cell in self._sample[at] if cell.isdecimal() and len(cell) < LONG_DIGITS]
         steps_of_one = sum(after == before + 1 for before, after in pairwise(numbers))
         return 2 * steps_of_one > len(self._sample[at])

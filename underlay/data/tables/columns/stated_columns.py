@@ -37,6 +37,17 @@ def pop_joined(stated: dict[str, str], role: str, names: Sequence[str]) -> tuple
     return tuple(find_column(part, names) for part in column.split("+"))
 
 
+def has_columns(names: Sequence[str], options: TableOptions) -> bool:
+    """Whether a table has all the columns that the options name."""
+    stated = dict(options.column_map())
+    try:
+        for role in list(stated):
+            pop_joined(stated, role, names)
+    except InputError:
+        return False
+    return True
+
+
 def check_kinds(kinds: dict[str, int], roles: dict[str, int], sample: Columns, options: TableOptions) -> None:
     """Raise InputError if a stated kind looks like a misspelled role, or is combined with `kind` or `value`.
 
