@@ -263,10 +263,15 @@ class InputFiles:
         if self._renamed:
             files = _file_names(self._renamed)
             yield rules.SCHEMA_REMEMBERED(f"kept the devices of earlier imports for {files}")
-        for earlier, paths in self.remembered.items():
-            files = _file_names(paths)
-            message = f"read {files} with the schema of import {earlier.import_id}"
+        by_zone: dict[str, list[Remembered]] = {}
+        for earlier in self.remembered:
             zone = self._memory.options.timezone or earlier.source.options.timezone
+            by_zone.setdefault(zone, []).append(earlier)
+        for zone, schemas in by_zone.items():
+            files = _file_names([path for earlier in schemas for path in self.remembered[earlier]])
+            ids = list(dict.fromkeys(str(earlier.import_id) for earlier in schemas))
+            origin = "schema of import" if len(ids) == 1 else "schemas of imports"
+            message = f"read {files} with the {origin} {abridged_list(ids, 3)}"
             if zone:
                 message += f", in the time zone {zone}"
             yield rules.SCHEMA_REMEMBERED(message, "Options override it, and a new --source NAME ignores it.")

@@ -49,6 +49,7 @@ from gateway.mapreduce.sql.export import export_source
 from gateway.mapreduce.sql.exported_parts import make_table
 from gateway.mapreduce.sql.file_changes import unchanged
 from gateway.mapreduce.sql.level_check import about_levels
+from gateway.mapreduce.sql.partial_columns import about_partial_columns
 from gateway.mapreduce.sql.readings import readings_of_export, readings_of_files
 from gateway.mapreduce.sql.same_instants import aggregates, check_conflicts
 from gateway.mapreduce.sql.series_warnings import relevant_warnings
@@ -179,6 +180,7 @@ def _run_sql(
                 limit=limit,
             )
             diagnostics += warnings_of_source
+            diagnostics += about_partial_columns(plan.files, usage)
             if not needs_readings:
                 diagnostics += dropped_copies(plan.files)
                 loaded = replace(loaded, records=len(database.view("source")))
@@ -372,6 +374,8 @@ def _about_query(usage: QueryUsage, plan: InputPlan, exported: Result, timezone:
     is_wide = any(file.layout and file.layout.wide for file in plan.files)
     counts_readings = usage.calls("count") and not usage.names & {"source", "distinct"}
     examples = f"{kinds[0]!r} and {kinds[1]!r}"
+    if exported.findings and exported.findings.has_one_kind_per_device and usage.groups_by("device"):
+        return
     if usage.computes_with("value"):
         problem = f"`value` mixes several kinds, such as {examples}"
         yield rules.MIXED_KINDS(problem, "Filter or group by `kind`.")

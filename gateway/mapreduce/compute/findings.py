@@ -112,6 +112,7 @@ class Findings(msgspec.Struct):
     """The first and the last time of each device that is named after its file."""
     has_unordered_events: bool = False
     """Whether the input has events, and the time of a series may go both forward and back."""
+    has_one_kind_per_device: bool = False
 
     def add(self, repeats: Repeats) -> None:
         """Add what the next range of hashes has."""
@@ -179,6 +180,7 @@ class InputProfile:
         findings = Findings(self._files, self._tally, sorted(kinds.values), self._doubts(kinds))
         has_events = any(file.layout and file.layout.shape == "events" for file in self._files)
         findings.has_unordered_events = has_events and bool(turns(table).any())
+        findings.has_one_kind_per_device = len({device for device, _ in self._profile.rows}) == len(table)
         file_devices = {file.layout.device_name for file in self._files if file.layout}
         devices = (device for device, _ in self._profile.rows)
         spans = zip(devices, table["first_s"].tolist(), table["last_s"].tolist(), strict=True)

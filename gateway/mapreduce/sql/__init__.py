@@ -10,6 +10,7 @@ Start with `gateway.mapreduce.api.job_sql`, which calls the steps in order.
 - Which of them does `source` mean? `table_choice`.
 - How do the rows of a query become a `Result`? `result_rows`, with `result_file` and `result_times`.
 - How is a large result written as CSV or JSON Lines? `result_lines`.
-- What is checked? `unit_check`, `level_check`, `zone_rules`, `bad_rows` and `series_warnings`.
+- What is checked? `unit_check`, `level_check`, `zone_rules`, `bad_rows`, `partial_columns` and
+  `series_warnings`.
 - When do files that disagree stop a query? `same_instants`.
 """

@@ -27,6 +27,7 @@ _BEFORE_EXPRESSIONS = ("select", "where", "and", "or", "not", "by", "on", "when"
 _PIVOTS = ("pivot", "unpivot", "pivot_wider", "pivot_longer")
 _BEFORE_TABLES = ("from", "join", "describe", "desc", "summarize", "show", "table", "query_table", *_PIVOTS)
 _BEFORE_COLUMNS = ("select", "where", "by")
+_AFTER_LISTS = ("from", "where", "group", "having", "order", "limit", ";")
 _BEFORE_ITEMS = ("select", "distinct", "by", ",", ".")
 _ARITHMETIC = ("*", "/", "//", "+", "-", "<", "<=", ">", ">=", "between")
 _EQUALITY = ("=", "==", "!=", "<>", "in")
@@ -145,6 +146,39 @@ class QueryUsage:
             if token.kind == "string" and preceding_texts in comparisons:
                 return "where" in texts[:at] and token.text not in values
         return False
+
+    def groups_by(self, column: str) -> bool:
+        """Whether the query is one SELECT in which each aggregate takes a single value of the column.
+
+        >>> [QueryUsage(f"select a, b, sum(c) from t group by {by}").groups_by("a") for by in ("1, 2", "b")]
+        [True, False]
+        """
+        if sum(token.text == "select" for token in self._tokens) != 1 or self.names & {"over", "join"}:
+            return False
+        selected = self._items_after("select")
+        for item in self._items_after("group", "by"):
+            if item == [column]:
+                return True
+            for number, expression in enumerate(selected, 1):
+                if item in (["all"], [str(number)]) and expression[:2] in ([column], [column, "as"]):
+                    return True
+        return False
+
+    def _items_after(self, *keywords: str) -> list[list[str]]:
+        """The tokens of each item in a clause's list. Commas in parentheses separate no items."""
+        texts = ["'" if token.kind == "string" else token.text for token in self._tokens]
+        ends = (at for at in range(len(texts)) if tuple(texts[max(at - len(keywords), 0) : at]) == keywords)
+        items: list[list[str]] = [[]]
+        depth = 0
+        for text in texts[next(ends, len(texts)) :]:
+            if depth == 0 and text in _AFTER_LISTS:
+                break
+            depth += (text == "(") - (text == ")")
+            if depth == 0 and text == ",":
+                items.append([])
+            else:
+                items[-1].append(text)
+        return items
 
     def compared_with(self, column: str) -> tuple[str, ...]:
         """The strings to which the query compares a column for equality.

@@ -114,6 +114,43 @@ def test_unclear_dates_and_numbers_stay_text():
     assert any("--time-format dmy or --time-format mdy" in str(found) for found in outcome.diagnostics)
 
 
+@pytest.mark.parametrize(
+    ("selected", "texts"),
+    [
+        ('avg("temp c")', ["'Temp C' is NULL in the rows of b.csv", "similar heading there is 'Temp.C'"]),
+        ("avg(wind)", ["'wind' is NULL in the rows of b.csv"]),
+        ('avg(coalesce("Temp C", "Temp.C"))', []),
+        ("count(*), avg(rain) as wind", []),
+    ],
+)
+def test_a_column_that_some_files_lack_is_reported(selected, texts):
+    files = "Temp C,rain,wind\n1,2,3\n", "Temp.C,Rain\n4,5\n"
+    found = [
+        f"{each.message} {each.hint}" for each in run(f"select {selected} from source", *files).diagnostics
+    ]
+    assert len(found) == bool(texts)
+    assert all(text in found[0] for text in texts)
+    assert sum("similar" in text for text in found) == (len(texts) == 2)
+
+
+@pytest.mark.parametrize(
+    ("query", "mixes"),
+    [
+        ("select device, avg(value) from readings group by device", False),
+        ("select device as d, avg(value) from readings group by all order by 1", False),
+        ("select round(avg(value), 1), device from readings group by 2", False),
+        ("select count(distinct device), avg(value) from readings group by time", True),
+        ("select device[2:], avg(value) from readings group by all", True),
+        ("select device, avg(value) from readings group by rollup (device)", True),
+        ("select avg(m) from (select max(value) as m from readings group by device)", True),
+    ],
+)
+def test_a_group_for_each_device_mixes_no_kinds_if_each_device_has_one(query, mixes):
+    rain, wind = "time,rain\n2025-03-01T10:00Z,1\n", "time,wind\n2025-03-01T10:00Z,2\n"
+    assert ("mixed-kinds" in warnings(run(query, rain, wind))) == mixes
+    assert "mixed-kinds" in warnings(run(query, rain, "time,wind,gust\n2025-03-01T10:00Z,2,3\n"))
+
+
 def test_errors_and_counts_of_readings_point_to_source():
     with pytest.raises(
         InputError, match="'Confidence' is a heading of the file: select it from the table source"

@@ -9,6 +9,7 @@ import pytest
 from birdhouse import ImportFailed, InputError, TableOptions, import_files
 from gateway.cluster.folder import TOKENS
 from gateway.imports.client import bodies
+from gateway.imports.client.checking import InputFiles
 from gateway.imports.client.history import list_imports, undo_import
 from tests.gateway.service.served import served
 from tests.launcher import invoke
@@ -310,3 +311,14 @@ def test_a_state_is_not_suggested_as_a_device(tmp_path):
     rows = (f"2025-05-01 10:{n:02},pump,{n % 2},{n % 2 * 800 + n}.5\n" for n in range(20))
     path.write_text("time,device,prev_state,power\n" + "".join(rows))
     assert not [note for note in layout_of(path, TableOptions()).diagnostics if note.code == "mixed-series"]
+
+
+def test_one_note_covers_all_remembered_schemas(load, service):
+    files = {f"gauge{n}.csv": LOG.replace("temperature", f"rain{n}") for n in range(3)}
+    first = load(files)
+    inputs = InputFiles(
+        list(files), TableOptions(), keep_conflicts=False, entries=list_imports(service.folder)
+    )
+    assert len(inputs.remembered) == 3
+    (note,) = (each for each in inputs.diagnostics(6) if each.code == "remembered-schema")
+    assert note.message == f"read gauge0.csv, gauge1.csv, gauge2.csv with the schema of import {first.id}"
