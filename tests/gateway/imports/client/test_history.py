@@ -1,6 +1,7 @@
 """A running store remembers the sources of its imports, and can undo them."""
 
 import json
+import re
 import shlex
 from pathlib import Path
 
@@ -14,6 +15,7 @@ from gateway.imports.client.history import list_imports, undo_import
 from tests.gateway.service.served import served
 from tests.launcher import invoke
 from underlay.data.tables.ambiguity import Ambiguous
+from underlay.data.tables.columns import roles
 from underlay.data.tables.series import layout_of
 from underlay.security.credentials import Role, token_file
 
@@ -322,3 +324,16 @@ def test_one_note_covers_all_remembered_schemas(load, service):
     assert len(inputs.remembered) == 3
     (note,) = (each for each in inputs.diagnostics(6) if each.code == "remembered-schema")
     assert note.message == f"read gauge0.csv, gauge1.csv, gauge2.csv with the schema of import {first.id}"
+
+
+@pytest.mark.parametrize("source", ["", "other"])
+@pytest.mark.parametrize(("header", "cells"), [("rain", "0.5"), ("kind,value", "rain,0.5")])
+def test_a_table_whose_row_id_was_stored_as_data_is_not_stored_twice(
+    load, monkeypatch, header, cells, source
+):
+    rows = "".join(f"{n},2025-05-01 1{n}:00,box1,{cells}\n" for n in range(1, 9))
+    files = {"log.csv": f"RowID,time,device,{header}\n{rows}"}
+    with monkeypatch.context() as before_0_11:
+        before_0_11.setattr(roles, "ROW_ID", re.compile("(?!)"))
+        assert load(files).new >= 8
+    assert load(files, source=source).new == 0
