@@ -246,8 +246,16 @@ def _can_mean(name: str, quantity: str) -> bool:
 def _measured_in(name: str) -> list[str]:
     """The quantities whose unit a field is named after."""
     symbols = [symbol for symbol in _SIZES if symbol.lower() == name]
-    unit = symbols[0] if symbols else unit_name(name)
-    return _QUANTITIES_OF_UNIT.get(base_unit(unit), "").split()
+    return quantities_of_unit(symbols[0] if symbols else name)
+
+
+def quantities_of_unit(unit: str) -> list[str]:
+    """The quantities that are measured in a unit.
+
+    >>> quantities_of_unit("deg C"), quantities_of_unit("mV"), quantities_of_unit("mg/l")
+    (['temperature'], ['voltage', 'battery'], [])
+    """
+    return _QUANTITIES_OF_UNIT.get(base_unit(unit_name(unit)), "").split()
 
 
 def temperature_unit(name: str) -> str:

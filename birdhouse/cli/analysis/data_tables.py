@@ -24,6 +24,7 @@ from underlay.data.tables.checking.file_devices import about_file_devices
 from underlay.data.tables.checking.successive_files import device_spans
 from underlay.data.tables.columns.views import Wanted, as_rows
 from underlay.data.tables.detecting.headers import header_line_of
+from underlay.data.tables.detecting.untimed import about_unread_times
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.blocks import blocks
 from underlay.data.tables.opening.sheet_paths import with_sheet_name
@@ -81,7 +82,7 @@ def print_look(
     spans = device_spans((series.device, series.first_s, series.last_s) for series in survey.series)
     diagnostics = visible(
         [
-            *_file_diagnostics(files, labels),
+            *_file_diagnostics(files, labels, options),
             *about_file_devices(files, options, spans),
             *dropped_copies(counted_once),
             *_survey_diagnostics(survey, names),
@@ -107,11 +108,15 @@ def print_look(
     report(diagnostic for diagnostic in diagnostics if diagnostic.severity == "warning")
 
 
-def _file_diagnostics(files: dict[Path, Layout], labels: dict[Path, str]) -> list[Diagnostic]:
+def _file_diagnostics(
+    files: dict[Path, Layout], labels: dict[Path, str], options: TableOptions
+) -> list[Diagnostic]:
     """The files' diagnostics, with each cause once."""
     of_files: list[Diagnostic] = []
     for path, layout in files.items():
         diagnostics = list(with_year_note(layout).diagnostics)
+        if not options.schema and not states_no_times(options):
+            diagnostics += about_unread_times(path, layout)
         if not layout.native:
             diagnostics += without_zone(layout, blocks(path, layout))
         of_files += (replace(diagnostic, subjects=(labels[path],)) for diagnostic in diagnostics)

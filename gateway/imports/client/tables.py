@@ -6,6 +6,7 @@ A row's *remainder* is an extra observation with the cells that its readings do 
 
 from __future__ import annotations
 
+from bisect import insort
 from collections.abc import Iterator
 from contextlib import ExitStack
 from functools import cache, cached_property, partial
@@ -40,6 +41,7 @@ from underlay.data.tables.columns.event_logs import names_a_detector
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.parsing.cells import EMPTY_CELLS, GAP_FIELD
 from underlay.data.tables.parsing.error_codes import CodeLog
+from underlay.data.tables.parsing.missing_times import NO_TIME
 from underlay.data.tables.parsing.rows import readings
 from underlay.data.tables.schema import stated
 from underlay.errors import InputError
@@ -67,6 +69,8 @@ class TableReader:
         self._clash = ""
         self._opened = ExitStack()
         self.bad_row_count = 0
+        self._empty_row_count = 0
+        """The skipped rows that have neither a time nor a value. They have no limit."""
         self.bad_rows: list[BadRow] = []
 
     def close(self) -> None:
@@ -143,13 +147,14 @@ class TableReader:
         if self._clash:
             raise InputError(self._clash, hint="rename one of them")
         tolerated = self._limit.rows if good_readings else 0
-        if good_readings and self.bad_row_count > tolerated:
+        bad_count = self.bad_row_count - (self._empty_row_count if good_readings else 0)
+        if good_readings and bad_count > tolerated:
             tolerated = self._limit.allowed(line_count(self._files))
-        if self.bad_row_count > tolerated:
-            bad_rows = counted(self.bad_row_count, "bad row")
+        if bad_count > tolerated:
+            bad_rows = counted(bad_count, "bad row")
             hint = ""
             if good_readings:
-                hint = f"to import the rest, use --bad-rows-max {self.bad_row_count}"
+                hint = f"to import the rest, use --bad-rows-max {bad_count}"
             raise InputError(f"{bad_rows}, so nothing was stored; the first is {self.bad_rows[0]}", hint=hint)
 
     @cached_property
@@ -178,8 +183,11 @@ class TableReader:
 
     def _on_bad(self, where: str, reason: str) -> None:
         self.bad_row_count += 1
-        if len(self.bad_rows) < LISTED_MAX:
-            self.bad_rows.append(BadRow(where, reason))
+        if reason == NO_TIME:
+            self._empty_row_count += 1
+        # Other bad rows are listed first, because they can refuse the import.
+        insort(self.bad_rows, BadRow(where, reason), key=lambda row: row.reason == NO_TIME)
+        del self.bad_rows[LISTED_MAX:]
 
     def _of_row(
         self,

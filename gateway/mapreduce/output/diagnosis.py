@@ -35,6 +35,7 @@ from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
 from gateway.mapreduce.output.unknown_names import Series, check_value, listed_names
 from gateway.observations.validation import EVENT_S_MAX
+from underlay.data.meaning import quantities_of_unit
 from underlay.data.rules import (
     AMBIGUOUS_ZONE,
     DATE_FROM_NAME,
@@ -435,11 +436,13 @@ def _no_match(selection: Selection, tables: Sequence[FileSplit], parameter: str,
         return f"{text} (choose another kind with --set {parameter}=NAME)"
     kinds = [kind for kind, _ in series]
     # Similar kinds come first, such as `air_temp` for `temperature`.
-    kinds.sort(key=lambda kind: selection.kind[:4] not in kind.lower())
+    # Then come those in a unit of the wanted kind, such as `t` in °C.
+    in_unit = _kinds_in_unit_of(selection.kind, tables)
+    kinds.sort(key=lambda kind: (selection.kind[:4] not in kind.lower(), kind not in in_unit))
     devices = [device for _, device in series]
     if not any(fnmatchcase(kind, selection.kind) for kind in kinds):
         closest = nearest(selection.kind, kinds)
-        if not closest and len(set(kinds)) == 1:
+        if not closest and (len(set(kinds)) == 1 or in_unit == {kinds[0]}):
             closest = kinds[0]
         if closest:
             text += f" (did you mean {_choice(parameter, closest)}?)"
@@ -447,6 +450,12 @@ def _no_match(selection: Selection, tables: Sequence[FileSplit], parameter: str,
             text += f" (choose another, as with {_choice(parameter, kinds[0])})"
     text += f"; the input has kinds such as {listed_names(kinds)}"
     return f"{text} and devices such as {listed_names(devices)}"
+
+
+def _kinds_in_unit_of(quantity: str, tables: Sequence[FileSplit]) -> set[str]:
+    layouts = (table.layout for table in _sample_files(tables) if table.layout and table.layout.wide)
+    fields = chain.from_iterable(layout.fields for layout in layouts)
+    return {field.name for field in fields if quantity in quantities_of_unit(field.unit)}
 
 
 def _series_in(tables: Sequence[FileSplit]) -> Series:

@@ -28,12 +28,14 @@ from gateway.mapreduce.model.query import event, is_event
 from gateway.mapreduce.output.codes import check_codes
 from gateway.mapreduce.output.copies import about_copies
 from gateway.mapreduce.output.results import iso_time
+from underlay.data.meaning import is_one_of
 from underlay.data.rules import CONFLICTS, NON_NUMERIC
 from underlay.data.tables.ambiguity import Choice
 from underlay.data.tables.checking.file_devices import about_file_devices
 from underlay.data.tables.checking.series_rules import AS_EVENTS, as_device, names_nothing
 from underlay.data.tables.columns.devices import may_name_devices
 from underlay.data.tables.columns.stated_columns import has_columns
+from underlay.data.tables.columns.time_columns import has_timestamps
 from underlay.data.tables.detecting.headers import first_rows, has_rows
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.parsing.repeated_hours import is_repeated_somewhere, may_be_local_time
@@ -241,11 +243,18 @@ def differing_columns(one: Place, other: Place) -> list[str]:
     ignored = {layout.names[at] for at in places if at >= 0} | set(filter(names_nothing, layout.names))
     # A device recurs as time passes. A column whose cells all differ, such as a row number, names none.
     rows = first_rows(other.split.file, layout)
-    if len({time_cell(row, layout) for row in rows}) >= _INSTANTS_MIN:
-        for at, name in enumerate(layout.names):
-            if len({row[at] for row in rows}) == len(rows) and not may_name_devices(layout, at):
-                ignored.add(name)
-    return [name for name, cell in other.cells.items() if name not in ignored and one.cells.get(name) != cell]
+    has_many_instants = len({time_cell(row, layout) for row in rows}) >= _INSTANTS_MIN
+    for at, name in enumerate(layout.names):
+        cells = [row[at] for row in rows]
+        never_recurs = has_many_instants and len(set(cells)) == len(cells)
+        # A download may list each device once, so the heading can overrule the cells.
+        is_identifier = may_name_devices(layout, at) or is_one_of(name, "name")
+        if has_timestamps(cells) or (never_recurs and not is_identifier):
+            ignored.add(name)
+    names = [
+        name for name, cell in other.cells.items() if name not in ignored and one.cells.get(name) != cell
+    ]
+    return sorted(names, key=lambda name: not is_one_of(name, "name"))
 
 
 def _candidates(one: Place, other: Place, devices: list[Choice], *, pinned: bool) -> str:

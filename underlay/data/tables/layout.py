@@ -96,6 +96,8 @@ class Layout(msgspec.Struct, frozen=True, omit_defaults=True):
 
     If blanks separate the cells, nothing shows which cell is missing.
     """
+    row_widths: tuple[int, ...] = ()
+    """The regular numbers of cells, rising, if a table without a header has several. See `row_widths`."""
     sections: tuple[tuple[int, int, tuple[int, ...]], ...] = ()
     """Later headers with different columns.
 

@@ -62,7 +62,7 @@ from underlay.data.tables.parsing.cells import (
     value_parser,
 )
 from underlay.data.tables.parsing.repeated_hours import with_second_pass
-from underlay.data.tables.parsing.rows import aligned_cells, time_cell
+from underlay.data.tables.parsing.rows import aligned_cells, padded_if_regular, time_cell
 from underlay.data.tables.parsing.times import PER_SECOND, WRONG_SCALE_S, time_parser
 from underlay.data.tables.parsing.undated import with_date_note
 from underlay.data.tables.parsing.zone_column import joins_zones
@@ -381,6 +381,7 @@ def sample_rows(path: Path, layout: Layout) -> tuple[Rows, bool]:
     else:
         sampled, whole = sample_blocks(path, layout)
     rows = (cells for block in sampled for _, cells in aligned_cells(block, layout))
+    rows = (padded_if_regular(cells, layout) for cells in rows)
     if not layout.time:
         return list(rows), whole
     at = column_with_digits(layout.names, layout.time)

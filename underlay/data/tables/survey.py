@@ -30,7 +30,7 @@ from underlay.data.tables.opening.blocks import BLOCK_BYTES, Block, blocks
 from underlay.data.tables.opening.per_file import reads_file
 from underlay.data.tables.parsing.cells import QUANTITY
 from underlay.data.tables.parsing.error_codes import FoundCode, about_codes
-from underlay.data.tables.parsing.rows import Reading, aligned_cells, readings, time_cell
+from underlay.data.tables.parsing.rows import Reading, aligned_cells, padded_if_regular, readings, time_cell
 from underlay.data.tables.parsing.times import PER_SECOND, moment_of
 from underlay.data.tables.parsing.zone_column import joins_zones
 from underlay.diagnostics import Diagnostic
@@ -189,7 +189,7 @@ def without_zone(layout: Layout, found: Iterable[Block]) -> Iterator[Diagnostic]
         return
     if joins_zones(layout):  # such a time is a bad row
         return
-    rows = (cells for block in found for _, cells in aligned_cells(block, layout))
+    rows = (padded_if_regular(cells, layout) for block in found for _, cells in aligned_cells(block, layout))
     for cells in rows:
         if len(cells) != len(layout.names):
             continue

@@ -32,6 +32,7 @@ from underlay.data.tables.checking.profile import Coded, Hashes, hashed, shared_
 from underlay.data.tables.columns.devices import may_be_a_code, may_name_devices, with_device_columns
 from underlay.data.tables.columns.headings import ROW_COUNTER, heading_of, listed, platform_of
 from underlay.data.tables.columns.roles import is_standard
+from underlay.data.tables.columns.time_columns import has_timestamps
 from underlay.data.tables.columns.time_parts import column_with_digits
 from underlay.data.tables.detecting.distinct import distinct_rows
 from underlay.data.tables.layout import Layout
@@ -233,7 +234,7 @@ class _Sample:
         """Whether a column can name series: its cells vary and recur, unlike those of a row counter."""
         layout = self.layout
         is_only_value = layout.wide and [field.at for field in layout.fields] == [at]
-        if is_only_value or names_nothing(layout.names[at]):
+        if is_only_value or names_nothing(layout.names[at]) or has_timestamps(self.column(at).values):
             return False
         count = self.distinct(at)
         if count < 2:

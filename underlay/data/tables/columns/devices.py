@@ -16,7 +16,7 @@ from msgspec.structs import replace
 
 from underlay.data.meaning import DEVICE_NAMES, is_one_of, key_of
 from underlay.data.tables.columns.column_types import values_in
-from underlay.data.tables.columns.time_columns import Columns
+from underlay.data.tables.columns.time_columns import Columns, has_timestamps
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.parsing.cells import quantities
 
@@ -140,6 +140,8 @@ def _has_names(layout: Layout, at: int, cells: Sequence[str]) -> bool:
     heading = layout.names[at]
     # An empty column names nothing, and the table's only field must remain its value.
     if not values or [field.at for field in layout.fields] == [at]:
+        return False
+    if has_timestamps(values):
         return False
     if layout.columns[at].text:
         return True

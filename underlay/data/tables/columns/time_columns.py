@@ -131,6 +131,13 @@ def has_dates(cells: Sequence[str]) -> bool:
     return all(is_date(cell) or _TIME_OF_DAY.match(cell) for cell in first_cells)
 
 
+def has_timestamps(cells: Sequence[str]) -> bool:
+    """Whether most of the first cells are dates with a year or a time of day. `10-1-12` may be a name."""
+    first_cells = _first_cells(cells)
+    stamps = [cell for cell in first_cells if re.search(r":|\d{4}", cell) and not _NUMBER.fullmatch(cell)]
+    return sum(map(is_date, stamps)) > len(first_cells) / 2
+
+
 def same_instants(one: Sequence[str], other: Sequence[str]) -> bool:
     """Whether two columns have the same times, in whatever notation and zone."""
     distances_s = _distances_s(one, other)

@@ -191,6 +191,7 @@ def stored_as(own: Layout, shared: Layout) -> Layout:
         "header_rows",
         "unit_lines",
         "comma_in_time",
+        "row_widths",
         "diagnostics",
     )
     return replace(shared, **{name: getattr(own, name) for name in stored}).noting(*shared.diagnostics)

@@ -43,6 +43,7 @@ from underlay.data.tables.detecting.header_rows import (
 from underlay.data.tables.detecting.headers import filled_rows, has_data, is_unit
 from underlay.data.tables.detecting.known_formats import known_formats
 from underlay.data.tables.detecting.partial_schemas import fits
+from underlay.data.tables.detecting.row_widths import longer_widths
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.blocks import text_blocks
 from underlay.data.tables.opening.row_repairs import COMMA_IN_TIME
@@ -125,6 +126,10 @@ def _number_columns(layout: Layout, rows: Rows, options: TableOptions) -> Layout
             first_line = line
             break
     width, _ = _usual_width(rows)
+    longer = longer_widths([cells for _, cells in rows], width, layout.separator)
+    if longer:
+        layout = replace(layout, row_widths=(width, *longer))
+        width = longer[-1]
     return replace(layout, names=tuple(str(at + 1) for at in range(width)), first_line=first_line)
 
 

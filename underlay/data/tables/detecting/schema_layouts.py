@@ -114,6 +114,9 @@ def pinned(schema: Schema, path: Path, outline: Layout, options: TableOptions) -
     """The layout of a file whose format and headings are known. Raises InputError if it does not match."""
     with blaming(path):
         layout = _with_header(schema, path, outline)
+        if len(schema.columns) in layout.row_widths:  # the further cells of longer rows stay unused
+            further = (Column(name, "other", "mixed") for name in layout.names[len(schema.columns) :])
+            schema = replace(schema, columns=(*schema.columns, *further))
         layout = _with_columns(layout, _placed(schema, layout.names), schema)
         layout = _with_options(schema, path, layout, options)
         layout = _below_checked_units(path, layout)

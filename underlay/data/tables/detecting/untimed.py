@@ -2,15 +2,24 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from pathlib import Path
 
 from msgspec.structs import replace
 
 from underlay.data import rules
 from underlay.data.tables.ambiguity import Ambiguous, Choice
+from underlay.data.tables.columns.time_columns import has_timestamps
 from underlay.data.tables.detecting.first_row import role_of_first_row
 from underlay.data.tables.detecting.header_rows import join_two_level_header
-from underlay.data.tables.detecting.headers import filled_rows, first_rows, has_data, skip_unit_rows
+from underlay.data.tables.detecting.header_search import no_header_error
+from underlay.data.tables.detecting.headers import (
+    filled_rows,
+    first_rows,
+    has_data,
+    header_line_of,
+    skip_unit_rows,
+)
 from underlay.data.tables.detecting.known_formats import known_formats
 from underlay.data.tables.detecting.notations import shown_decimal
 from underlay.data.tables.detecting.partial_schemas import fits, matched, skip_rules_of
@@ -24,6 +33,7 @@ from underlay.data.tables.options import TableOptions
 from underlay.data.tables.parsing.cells import decimal_sign
 from underlay.data.tables.parsing.missing_times import has_time
 from underlay.data.tables.parsing.rows import aligned_cells
+from underlay.diagnostics import Diagnostic
 
 _ALL_ARE_DATA = "If it is a row of data, use --header-line 0."
 
@@ -58,6 +68,18 @@ def note_empty_time_column(path: Path, layout: Layout) -> Layout:
     return replace(layout, has_no_times=True)
 
 
+def about_unread_times(path: Path, layout: Layout) -> Iterator[Diagnostic]:
+    """Say how to read the times of a table that has no header, and so is read without them."""
+    if layout.time or header_line_of(layout) or layout.container not in ("text", "workbook"):
+        return
+    rows = first_rows(path, layout)
+    for at, cells in enumerate(zip(*rows, strict=False)):
+        if has_timestamps(cells):
+            problem = f"column {at + 1} has times, but without a header they are read only if you name it"
+            yield rules.COLUMN_GUESSED(problem, f"To read them, {no_header_error(layout, rows[0]).hint}.")
+            return
+
+
 def untimed_outline(path: Path, options: TableOptions) -> Layout:
     """Find the header of a table without times. Raises InputError.
 
@@ -71,7 +93,7 @@ def untimed_outline(path: Path, options: TableOptions) -> Layout:
         return numbered
     if numbered.separator == " " and not options.separator and ".csv" in path.suffixes:
         return untimed_outline(path, replace(options, separator=","))  # one column, such as of species
-    width = len(numbered.names)
+    width = min(numbered.row_widths, default=len(numbered.names))
     # In a single column of words, every line has been taken for a title.
     first_block = next(blocks(path, numbered), None) or next(blocks(path, replace(numbered, first_line=1)))
     rows = dict(aligned_cells(first_block, numbered))

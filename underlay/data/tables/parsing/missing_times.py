@@ -2,7 +2,8 @@
 
 In a table with times, such a row is not data: it is often a total or a mean. It is skipped for every job. If
 the job does not read times (see `Layout.unread`), any number may be skipped. That job also reads a table
-whose column of times is entirely empty (see `Layout.has_no_times`).
+whose column of times is entirely empty (see `Layout.has_no_times`). For other jobs, and for imports, the row
+is a bad row if it has a value, because that value is lost.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from underlay.data.tables.layout import Layout
 from underlay.data.tables.parsing.cells import QUANTITY, is_marker, name_of
 
 NO_TIME = "the row has no time"
-"""The reason for skipping such a row in a job that does not read times. It never fails the job."""
+"""The reason for skipping such a row if it does not count towards the limit of bad rows."""
 TOTAL_LABEL = re.compile(r"(?i)(.+ )?totals?:?|sum:?|(.+ )?sub[- ]?totals?\b.*|totals?( for|:) .+")
 _STATISTIC_LABEL = re.compile(r"(?i)(total .+|average|avg|mean|median|min(imum)?|max(imum)?|count)[.:]?")
 
@@ -33,6 +34,14 @@ def lacks_time(cells: Sequence[str], layout: Layout) -> bool:
     parts = [cells[at] for at in layout.time]
     written = [part for part in parts if not is_missing_time(part, layout.missing)]
     return len(written) < len(parts) and all(re.search(r"\d", part) for part in written)
+
+
+def lacks_values(cells: Sequence[str], layout: Layout) -> bool:
+    """Whether a row has no value, like that of a station that did not report."""
+    places = [field.at for field in (*layout.fields, *layout.named) if field.numeric or field is layout.value]
+    if layout.has_payloads or not places:
+        return False
+    return all(is_missing_time(cells[at], layout.missing) for at in places)
 
 
 def has_time(cells: Sequence[str], layout: Layout) -> bool:

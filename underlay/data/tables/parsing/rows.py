@@ -21,7 +21,7 @@ from underlay.data.tables.opening.blocks import BROKEN_LINE, Block
 from underlay.data.tables.opening.lines import LONG_LINE, TOO_LONG
 from underlay.data.tables.parsing.cells import EMPTY_CELLS, GAP_FIELDS, name_of, number_of, value_parser
 from underlay.data.tables.parsing.error_codes import CodeLog
-from underlay.data.tables.parsing.missing_times import NO_TIME, is_data_without_time, lacks_time
+from underlay.data.tables.parsing.missing_times import NO_TIME, is_data_without_time, lacks_time, lacks_values
 from underlay.data.tables.parsing.times import FORMATS, RepeatedTime
 from underlay.data.tables.parsing.zone_column import parser_of_times
 
@@ -167,7 +167,11 @@ def readings(
             except RepeatedTime as repeated:
                 t_event = _choose_pass(repeated, line, layout)
             except ValueError:
-                if "t_event" not in layout.unread or not lacks_time(cells, layout):
+                if not lacks_time(cells, layout):
+                    raise
+                if "t_event" not in layout.unread:
+                    if lacks_values(cells, layout):
+                        raise ValueError(NO_TIME) from None
                     raise
                 if not (layout.has_no_times and cell_count >= width and is_data_without_time(cells, layout)):
                     raise ValueError(NO_TIME) from None
@@ -278,15 +282,26 @@ def device_of(cells: list[str], layout: Layout) -> str:
 def fitted(cells: list[str], layout: Layout) -> list[str]:
     """Add or remove empty cells at the end of a row. Raises ValueError if readings would be affected."""
     width = len(layout.names)
+    widths = layout.row_widths
+    is_regular = len(cells) in widths
+    if widths and not is_regular and "".join(cells[widths[0] :]).strip() and len(cells) < width:
+        raise ValueError(f"{len(cells)} columns, but other rows have {' or '.join(map(str, widths))}")
     if layout.strict_width:
         last_needed_at = width - 1
     else:
         value = layout.value
-        value_at = value.at if value else 0
+        value_at = value.at if value and not is_regular else 0
         last_needed_at = max(layout.device, layout.kind, value_at, layout.payload, *layout.time, *layout.tags)
     if len(cells) <= last_needed_at or "".join(cells[width:]).strip():
         raise ValueError(f"{len(cells)} columns, but the header has {width}")
     return cells[:width] + [""] * (width - len(cells))
+
+
+def padded_if_regular(cells: list[str], layout: Layout) -> list[str]:
+    """Give a row the table's width, if it has one of `Layout.row_widths`."""
+    if len(cells) not in layout.row_widths:
+        return cells
+    return cells + [""] * (len(layout.names) - len(cells))
 
 
 def _aligned(
