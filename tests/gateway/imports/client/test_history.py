@@ -337,3 +337,13 @@ def test_a_table_whose_row_id_was_stored_as_data_is_not_stored_twice(
         before_0_11.setattr(roles, "ROW_ID", re.compile("(?!)"))
         assert load(files).new >= 8
     assert load(files, source=source).new == 0
+
+
+def test_importing_again_adds_only_the_longer_rows_that_an_earlier_release_skipped(load):
+    rows = [
+        f"2025-05-01 {hour:02}:00,{hour}.5,7" + (",8,9\n" if hour % 6 == 4 else "\n") for hour in range(24)
+    ]
+    columns = "t_event=1,temperature=2"
+    load({"station.csv": "".join(row for row in rows if row.count(",") == 2)}, columns=columns)
+    again = load({"station.csv": "".join(rows)}, columns=columns)
+    assert (again.new, again.known) == (4, 20)
