@@ -22,6 +22,7 @@ from tests.gateway.mapreduce.scene import IMPORT
 from underlay.data.database import connect
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.opening.blocks import parts
+from underlay.data.tables.parsing.missing_times import NO_TIME
 
 CASES = 12
 """Tables for each seed of a sweep."""
@@ -144,7 +145,9 @@ def outcome(query, splits, folder):
     reduced = tasks.reduce_task(tasks.ReduceRequest(source, runs, "r", watermark_s), scratch)
     assert not reduced.failure
     bad = [bad.error for task in maps for bad in task.bad]
-    assert len(bad) == sum(task.bad_count for task in maps)
+    bad.sort(key=lambda error: error.endswith(NO_TIME))  # each task lists these last
+    without_time = sum(task.facts.rows_without_time for task in maps if task.facts)
+    assert len(bad) == sum(task.bad_count for task in maps) + without_time
     return (folder / "r").read_bytes(), sum(task.records for task in maps), watermark_s, bad
 
 
