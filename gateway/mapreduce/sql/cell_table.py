@@ -111,6 +111,19 @@ class CellTable:
             update = f"UPDATE {part} SET {cell} = cells[2] FROM {_GIVEN_ROWS} WHERE {cell} = cells[1]"
             self._database.execute(update, [json.dumps(pairs)])
 
+    def null_if(self, at: int, condition: str, value: str) -> str:
+        """SQL for the `value` of a column, which is NULL where the condition holds.
+
+        In a wide table, the cells are cleared instead. A condition for each column would take long to plan.
+        """
+        cell = f"c{at}"
+        part = self._part_of[cell]
+        if len(self._parts) == 1 or self._rows_for(condition) != part:
+            return f"if({condition}, NULL, {value})"
+        if self.has(cell, f"({condition})"):
+            self._database.execute(f"UPDATE {part} SET {cell} = NULL WHERE {condition}")
+        return value
+
     def add_times(self, layout: Layout) -> tuple[str, list[str]]:
         """Add a column with `layout.time` in Unix seconds. Returns its name, and the bad cells' errors."""
         rows = self._database.sql(f"FROM {' POSITIONAL JOIN '.join(self._parts)}")

@@ -236,7 +236,7 @@ class _Column:
                 markers.append(f"'{number_of(word)}'::DOUBLE")
         if not markers:
             return number
-        return f"if({number} IN ({', '.join(markers)}), NULL, {number})"
+        return self._cells.null_if(self._at, f"{number} IN ({', '.join(markers)})", number)
 
     # -- times
 

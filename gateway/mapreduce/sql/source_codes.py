@@ -58,7 +58,7 @@ class SourceCodes:
         is_by_kind = has_codes_by_kind(layout, field)
         if not (is_named or is_by_kind or self._usage.may_select_all()):
             codes = codes_of(layout, field)
-            return f"if({_is_one_of(value, sorted(codes))}, NULL, {number})" if codes else number
+            return cells.null_if(at, _is_one_of(value, sorted(codes)), number) if codes else number
 
         kind_sql = f"coalesce(c{layout.kind}::VARCHAR, '')" if is_by_kind else "''"
         conditions = []
@@ -75,7 +75,7 @@ class SourceCodes:
             if is_named and not self._is_imported:
                 _ask(doubts, layout, self._usage)
             self._doubts += doubts
-        return f"if({' OR '.join(conditions)}, NULL, {number})" if conditions else number
+        return cells.null_if(at, " OR ".join(conditions), number) if conditions else number
 
     def diagnostics(self) -> list[Diagnostic]:
         return [*about_codes(self._found), *about_doubts(sorted(set(self._doubts)))]

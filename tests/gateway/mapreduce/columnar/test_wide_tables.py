@@ -35,7 +35,8 @@ def path(tmp_path_factory):
     """The date is the first column and the clock the last, so that they are in different parts in SQL."""
     lines = [",".join(["date", *TOTALS, "time"])]
     for row in range(ROWS):
-        cells = ("NA" if value(row, at) is None else str(value(row, at)) for at in range(COLUMNS))
+        marker = "NA" if row % 2 else "-9999"
+        cells = (marker if value(row, at) is None else str(value(row, at)) for at in range(COLUMNS))
         lines.append(",".join(["2025-01-13", *cells, f"{row // 60:02}:{row % 60:02}"]))
     path = tmp_path_factory.mktemp("wide") / "array.csv"
     path.write_text("\n".join([*lines, ""]))
@@ -56,6 +57,12 @@ def test_source_has_each_column(path):
     assert list(row) == list(TOTALS.values())
     later = job_sql.run_sql("select count(*) from source", [path], TableOptions(), since="2025-01-13T01:30Z")
     assert list(later.result.table().rows) == [(30,)]
+
+
+@pytest.mark.parametrize("table", [TableOptions(), TableOptions(missing=(-9999.0,))], ids=["found", "stated"])
+def test_a_column_that_is_read_by_its_position_has_no_error_codes(path, table):
+    (row,) = job_sql.run_sql("select sum(#2), sum(#150) from source", [path], table).result.table().rows
+    assert list(row) == [TOTALS["probe0"], TOTALS["probe148"]]
 
 
 def test_an_import_has_each_column(path):
