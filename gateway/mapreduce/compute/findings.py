@@ -19,7 +19,13 @@ from numpy.typing import NDArray
 
 from gateway.mapreduce.columnar.summary import DAY_S
 from gateway.mapreduce.inputs.splits import FileSplit
-from underlay.data.tables.checking.doubtful_codes import Doubt, doubts_by_kind, doubts_in
+from underlay.data.tables.checking.doubtful_codes import (
+    Doubt,
+    doubts_among,
+    doubts_by_kind,
+    doubts_in,
+    telling_numbers,
+)
 from underlay.data.tables.checking.profile import (
     ROW,
     Coded,
@@ -70,6 +76,8 @@ class Tally(msgspec.Struct):
     """The error codes that were left out, also from kinds that are not selected."""
     measured: str = ""
     """The field whose numbers are profiled, if that is not the value."""
+    further: dict[str, set[float]] = {}
+    """The `telling_numbers` of each other field that the job computes with."""
 
     def merge(self, other: Tally) -> None:
         self.unselected += other.unselected
@@ -80,8 +88,13 @@ class Tally(msgspec.Struct):
         self.files |= other.files
         self.codes |= other.codes
         self.measured = other.measured
+        for name, numbers in other.further.items():
+            self.add_further(name, np.array(sorted(numbers)))
         self.eras = [count + more for count, more in zip(self.eras, other.eras, strict=True)]
         self.era_files = other.era_files | self.era_files
+
+    def add_further(self, name: str, numbers: NDArray[np.float64]) -> None:
+        self.further[name] = telling_numbers(np.append(numbers, sorted(self.further.get(name, ()))))
 
 
 class SplitProfile(msgspec.Struct):
@@ -191,9 +204,17 @@ class InputProfile:
 
     def _doubts(self, kinds: Coded) -> list[Doubt]:
         table, measured, codes = self._profile.table, self._tally.measured, self._tally.codes
+
+        def left_out(name: str) -> set[float]:
+            return {code.number for code in codes if code.field == name}
+
         if measured and len(table):
-            return list(doubts_in(table, measured, {code.number for code in codes if code.field == measured}))
-        return doubts_by_kind(table, kinds, codes)
+            doubts = list(doubts_in(table, measured, left_out(measured)))
+        else:
+            doubts = doubts_by_kind(table, kinds, codes)
+        for name, numbers in self._tally.further.items():
+            doubts += doubts_among(sorted(numbers), name, left_out(name))
+        return doubts
 
     def lacking_points(self, points: Sequence[Path], spans: Sequence[Path]) -> list[int]:
         """Return the splits that must be read again, because a span overlaps other readings of its series.

@@ -74,10 +74,11 @@ class Profiler:
         self._counts_sequence = SEQUENCE in operands
         numeric = [column.value for column in grouping.columns if takes_numbers(column.aggregate)]
         self._skips_texts = VALUE in numeric
-        self._measured: list[str] = []
-        """The fields that the job computes with instead of `Record.value`. The first one is profiled."""
-        if VALUE not in numeric:
-            self._measured = [operand.name for operand in numeric if isinstance(operand, Field)]
+        self._further = list(dict.fromkeys(operand.name for operand in numeric if isinstance(operand, Field)))
+        self._measured = ""
+        """The field that is profiled instead of `Record.value`. The job also computes with `_further`."""
+        if self._further and VALUE not in numeric:
+            self._measured = self._further.pop(0)
         self._takes = job.source.takes()
         self.code_log = CodeLog(partial(_selects, job.source))
         self._points = points
@@ -91,7 +92,7 @@ class Profiler:
         self._numbered = np.array([self._compares_sequences(layout) for layout in layouts])
         self._has_no_times = np.array([layout.has_no_times for layout in layouts], bool)
         self._profile = Profile()
-        self._tally = Tally(measured=next(iter(self._measured), ""))
+        self._tally = Tally(measured=self._measured)
         self._records: list[Record] = []
         self._files: list[int] = []
         self._era_files: dict[int, int] = {}
@@ -119,7 +120,9 @@ class Profiler:
             return
         self._count(batch)
         points = np.empty(len(batch), POINT)
-        value = batch.fields[self._measured[0]] if self._measured else batch.value
+        for name in self._further:
+            self._tally.add_further(name, batch.fields[name].numbers)
+        value = batch.fields[self._measured] if self._measured else batch.value
         points["series"] = self._profile.add(series_of(batch), batch.t_event, value.numbers)
         points["instant"], points["content"], compared = self.identify(batch)
         points["file"] = batch.file

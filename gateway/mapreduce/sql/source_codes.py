@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 
-import numpy as np
 from msgspec.structs import replace
 
 from gateway.mapreduce.compute.findings import Findings
@@ -17,10 +16,10 @@ from underlay.data.tables.checking.doubtful_codes import (
     Doubt,
     about_doubts,
     code_question,
-    doubts_in,
+    doubts_among,
     unanswered,
 )
-from underlay.data.tables.checking.profile import SENTINELS, Coded, Profile
+from underlay.data.tables.checking.profile import SENTINELS
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.parsing.error_codes import (
     FoundCode,
@@ -71,7 +70,7 @@ class SourceCodes:
                 continue
             self._found.update(found_code(layout, field, kind, code) for code in left_out)
             counted = [*bounds, *(sentinel for sentinel in sentinels if sentinel not in left_out)]
-            doubts = unanswered(_doubts_among(counted, kind or _name_of(layout, field), left_out), [layout])
+            doubts = unanswered(doubts_among(counted, kind or _name_of(layout, field), left_out), [layout])
             if is_named and not self._is_imported:
                 _ask(doubts, layout, self._usage)
             self._doubts += doubts
@@ -115,14 +114,6 @@ def _sentinels_by_kind(
     for name, sentinels, low, high in cells.grouped(kind, figures):
         if sentinels:
             yield name, sentinels, [] if low is None else [low, high]
-
-
-def _doubts_among(numbers: list[float], name: str, left_out: list[float]) -> list[Doubt]:
-    if not numbers:
-        return []
-    profile = Profile()
-    profile.add(Coded.of([name] * len(numbers)), np.zeros(len(numbers)), np.array(numbers))
-    return list(doubts_in(profile.table, name, left_out))
 
 
 def _name_of(layout: Layout, field: Field) -> str:

@@ -147,6 +147,25 @@ def test_other_columns_bring_no_question_and_no_note(route):
         assert mean_and_codes(route, "humidity", "humidity")[1] == []
 
 
+@pytest.mark.parametrize("threshold", [0, 1 << 40], ids=["by column", "by row"])
+@pytest.mark.parametrize("columns", [("wind", "co2"), ("co2", "wind")])
+@pytest.mark.parametrize("others", [440, 1100], ids=["far from the others", "among its like"])
+def test_each_column_of_a_job_can_bring_the_question(others, columns, threshold, monkeypatch):
+    monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", threshold)
+    co2 = [999, *[420] * 5000, others]
+    written(wide("wind,co2", [f"{n % 7},{cell}" for n, cell in enumerate(co2)]))
+    sums = ", ".join(f"{name}=({name!r}, Sum())" for name in columns)
+    source = JobSource("own", "own.py", f"{IMPORT}job = Observations().key('device').aggregate({sums})")
+    options = {}
+    if others == 440:
+        with pytest.raises(Ambiguous, match="999 in 'co2'") as question:
+            outcome_of(source)
+        options = msgspec.to_builtins(question.value.choices[0].options)
+        co2.remove(999)
+    ((_, row),) = outcome_of(source, **options).result.rows()
+    assert row["co2"] == sum(co2)
+
+
 def test_an_answer_applies_only_to_its_column():
     written(wide("Temperature (°C),humidity", ["10,80", "85,85", "12,90"]))
     query = 'select avg("Temperature (°C)"), avg(humidity) from source'

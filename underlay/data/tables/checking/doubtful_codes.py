@@ -11,12 +11,13 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any, NamedTuple
 
+import numpy as np
 from numpy.typing import NDArray
 
 from underlay.data import rules
 from underlay.data.meaning import key_of
 from underlay.data.tables.ambiguity import Choice
-from underlay.data.tables.checking.profile import Coded, outliers
+from underlay.data.tables.checking.profile import SENTINELS, Coded, Profile, outliers
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.parsing.error_codes import FoundCode, stated_numbers
@@ -38,6 +39,23 @@ def doubts_in(table: NDArray[Any], name: str, left_out: Iterable[float] = ()) ->
     for number in sorted(left_out):
         if table["low"].min() < number / 2:
             yield Doubt(name, number)
+
+
+def telling_numbers(numbers: NDArray[np.float64]) -> set[float]:
+    """All that `doubts_among` needs of a column: its sentinels, and the extremes of its other numbers."""
+    is_sentinel = np.isin(numbers, SENTINELS)
+    others = numbers[~is_sentinel & ~np.isnan(numbers)]
+    extremes = (float(others.min()), float(others.max())) if len(others) else ()
+    return {*np.unique(numbers[is_sentinel]).tolist(), *extremes}
+
+
+def doubts_among(numbers: list[float], name: str, left_out: Iterable[float]) -> list[Doubt]:
+    """Like `doubts_in`, for the numbers of one column."""
+    if not numbers:
+        return []
+    profile = Profile()
+    profile.add(Coded.of([name] * len(numbers)), np.zeros(len(numbers)), np.array(numbers))
+    return list(doubts_in(profile.table, name, left_out))
 
 
 def doubts_by_kind(table: NDArray[Any], kinds: Coded, left_out: Iterable[FoundCode]) -> list[Doubt]:
