@@ -1,28 +1,16 @@
 """Bad rows, long lines and padding give the same result in every command."""
 
 import gzip
-import json
 import shlex
 from pathlib import Path
 
 import pytest
 
+from tests.birdhouse.cli.table_readers import COUNT, COUNT_JOB, READERS, count_in, read
 from tests.launcher import invoke
 
 pytestmark = pytest.mark.integration
 
-COUNT = ["--format", "csv", "--device", "box"]
-READERS = {
-    "built-in job": ["job", "run", "count", "--set", "by=", *COUNT, "--input"],
-    "job with functions": ["job", "run", "count.py", *COUNT, "--input"],
-    "readings": ["job", "sql", "select count(*) from readings", *COUNT, "--input"],
-    "source": ["job", "sql", "select count(*) from source", *COUNT, "--input"],
-    "import": ["import", "--dry-run", "--json", "--device", "box"],
-}
-COUNT_JOB = """
-from birdhouse import Job
-job = Job(lambda record: [(record.device, 1)], lambda _, ones: sum(ones), {})
-"""
 HEADER = "time,temperature\n"
 START_S = 1_746_057_600
 
@@ -45,17 +33,6 @@ def write_folder(rows, bad_rows, bad_row=lambda number: "17460,2,1746\n"):
         Path(f"logs/{part}.csv").write_text(
             HEADER + "".join(lines[part * rows // 4 : (part + 1) * rows // 4])
         )
-
-
-def read(reader, *options):
-    return invoke([*READERS[reader], "logs", *options])
-
-
-def count_in(result):
-    assert result.exit_code == 0, result.output
-    if result.stdout.startswith("{"):
-        return json.loads(result.stdout)["readings"]
-    return int(result.stdout.split()[-1].split(",")[-1])
 
 
 @pytest.mark.parametrize("reader", READERS)

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from gateway.mapreduce.compute import map_attempt
-from tests.birdhouse.cli.test_broken_lines import COUNT_JOB, READERS, count_in, read
+from tests.birdhouse.cli.table_readers import COUNT_JOB, READERS, count_in, read
 from tests.launcher import invoke
 from underlay.data.tables.detecting.row_widths import longer_widths
 
