@@ -101,13 +101,12 @@ def live_keys(live: Observation) -> list[bytes]:
 
 
 def further_columns(one: Observation, other: Observation) -> list[str]:
-    """The columns beside the value that one reading has in addition to all those of the other."""
+    """The columns that only one of two readings has, if they share the value or all columns of one."""
     if one.kind == REMAINDER_KIND or is_event(one.payload) != is_event(other.payload):
         return []
     fewer, more = sorted((_columns(one), _columns(other)), key=len)
-    if not fewer or not fewer < more or "value" in more - fewer:
-        return []
-    return sorted(more - fewer)
+    is_extension = fewer and fewer < more and "value" not in more
+    return sorted(fewer ^ more) if is_extension or "value" in fewer & more else []
 
 
 def _columns(observation: Observation) -> set[str]:

@@ -8,7 +8,9 @@ readings, the one in the fullest row stays. A row whose readings all stay in ful
 when a later export has another column.
 
 In any other table, a row with further columns also gets a *stand-in* for each narrower table: the row without
-those columns. A record that equals a stand-in is a copy, so the fuller row stays.
+those columns. A record that equals a stand-in is a copy, so the fuller row stays. If two tables of
+values each have columns that the other lacks, only the shared ones are compared. A row of the fuller table
+then has a stand-in, and a row of the other a *probe*, which makes it a copy if it equals that stand-in.
 
 Records go to temporary files, divided into buckets by their time, and few buckets are in memory at once.
 Times are compared exactly, so a hash of 64 bits only has to tell apart the records of one instant.
@@ -47,6 +49,7 @@ _ENTRY = np.dtype([("time", "u8"), ("identity", "u8"), ("row", "i8"), ("column",
 """A record on disk. `row` is its file's number and its line, and `width` counts the readings of that row."""
 _STAND_IN = -2
 """The `column` of a stand-in. Its `width` exceeds that of any row."""
+_PROBE = -3
 _STAND_IN_WIDTH = np.iinfo(np.int32).max
 _LINE_BITS = 40
 _BUCKETS = 4096
@@ -151,6 +154,8 @@ def _entries(
         # Where the further cells are empty, the row or another stand-in has this identity already.
         arrays.append(stand_ins.compress(np.all(stand_ins["identity"] != np.array(identities), axis=0)))
         identities.append(stand_ins["identity"])
+    if not columns:
+        arrays += _shared_entries(batch, rows, hashed([instants, kinds]), field_sets)
     for column in columns:
         values = readings[column.kind]
         content = fields_hash({"value": values, **sequence}, size)
@@ -159,6 +164,24 @@ def _entries(
         cells["column"] = column.at
         arrays.append(cells.compress(values.present()))
     return np.concatenate(arrays)
+
+
+def _shared_entries(
+    batch: Batch, rows: NDArray[Any], places: NDArray[Any], field_sets: Sequence[tuple[str, ...]]
+) -> Iterator[NDArray[Any]]:
+    """The stand-ins or probes of `rows` for each table that has further columns, but also lacks some."""
+    own = tuple(sorted(batch.fields))
+    for names in field_sets:
+        shared = [name for name in own if name in names]
+        if "value" not in shared or len(shared) in (len(own), len(names)):
+            continue
+        fuller, other = sorted((own, names), key=lambda fields: (-len(fields), fields))
+        entries = rows.copy()
+        pair = text_hashes([repr((fuller, other))]).repeat(len(rows))
+        content = fields_hash({name: batch.fields[name] for name in shared}, len(rows))
+        entries["identity"] = hashed([places, pair, content])
+        entries["column"], entries["width"] = (_STAND_IN, _STAND_IN_WIDTH) if own == fuller else (_PROBE, 0)
+        yield entries
 
 
 def _marked(entries: NDArray[Any], *, within_files: bool) -> NDArray[Any]:
@@ -183,7 +206,10 @@ def _marked(entries: NDArray[Any], *, within_files: bool) -> NDArray[Any]:
     original = first_of_run(record_numbers[order])
     is_copy = original != positions
     in_fuller_row = entries["width"][original] > entries["width"]
-    is_record = entries["column"] != _STAND_IN
+    is_probe = entries["column"] == _PROBE
+    probed_rows = entries["row"][is_probe & in_fuller_row]
+    is_copy |= np.isin(entries["row"], probed_rows)
+    is_record = (entries["column"] != _STAND_IN) & ~is_probe
     entries, is_copy, in_fuller_row = entries[is_record], is_copy[is_record], in_fuller_row[is_record]
     is_row = entries["column"] == WHOLE_ROW
     if is_row.all():

@@ -67,6 +67,10 @@ INPUTS = {
         "a.csv": table("device,kind,value,quality", *(f"{row},good" for row in LONG[:3])),
         "b.csv": table("device,kind,value", *LONG[3:]),
     },
+    "a different further column in each file": {
+        "a.csv": table("device,kind,value,quality", *(f"{row},good" for row in LONG[:3])),
+        "b.csv": table("device,kind,value,remark", *(f"{row},checked" for row in LONG[3:])),
+    },
     "tips": {"a.csv": table("rain", "10,2", "10,2", "11,3", "11,3")},
 }
 """Each has four rows, with 10 mm of rain."""

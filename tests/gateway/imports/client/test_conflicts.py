@@ -155,7 +155,7 @@ def test_a_further_column_makes_no_further_reading_but_a_changed_cell_does(gauge
     load("kind,value")
     assert load("kind,value,quality", "raw").new == 0
     assert load("kind,value,quality", "raw", replace=True).replaced == size
-    assert load("kind,value").new == 0
+    assert [load("kind,value").new, load("kind,value,remark", "dry").new] == [0, 0]
     for cell in ("checked", ""):
         with pytest.raises(Ambiguous):
             load("kind,value,quality", cell)
