@@ -10,7 +10,8 @@ import random
 import socket
 from itertools import cycle, islice
 
-_FIRST, _END = 10_000, 32_000
+_FIRST, _END = 10_100, 32_000
+"""Browsers refuse the port 10080, and none above it."""
 _BLOCK_SIZE = 20
 
 
