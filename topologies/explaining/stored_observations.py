@@ -87,6 +87,8 @@ def scheduled_observations(folder: Path) -> Iterator[Scheduled]:
                 sent = true if value is None else replace(true, payload=with_number(true.payload, value))
                 copy = id_, sent.fingerprint().hex()
                 unverified.discard(copy)
+                if copy not in history.generated and true.t_gen >= history.clock_at_end_s(device):
+                    continue  # A slow clock has not reached this time.
                 t_gen = history.generated.get(copy, true.t_gen)
                 kept = replace(sent, t_gen=t_gen) if copy in stored else None
                 yield Scheduled(replace(true, t_gen=t_gen), kept, sensor.unit, mode)
@@ -126,6 +128,7 @@ class _History:
         self.misread: dict[str, tuple[float, str]] = {}
         """The value and the mode of each wrong reading, by id."""
         self.has_ended = False
+        self._end_s = 0.0
         self._clocks = {device: SkewedClock(clock) for device, clock in clocks.items()}
         self._faults = NetworkState()
         self._written: list[str] = []
@@ -156,6 +159,11 @@ class _History:
                 self._on_fault(record)
             case "run-ended":
                 self.has_ended = True
+                self._end_s = record["t"]
+
+    def clock_at_end_s(self, device: str) -> float:
+        """What the clock that times a device's sensors showed when the run ended."""
+        return self._clocks[device].monotonic.read(self._end_s)
 
     def stored(self) -> set[tuple[str, str]]:
         """The copies that the final audits found, and those that were written later."""

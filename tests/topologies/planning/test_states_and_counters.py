@@ -250,3 +250,14 @@ def test_counts_and_data_times_follow_true_time_on_a_drifting_clock(tmp_path, dr
     true_s = (len(rows) - 1) * 300 / (1 + drift_ppm * 1e-6)
     assert run_time_s(last) - run_time_s(first) == pytest.approx(true_s, abs=0.002)
     assert last["value"] - first["value"] == pytest.approx(0.6 * true_s / 3600, abs=0.0011)
+
+
+def test_a_slow_clock_has_no_readings_that_are_due_after_the_run(tmp_path):
+    gas = {"kind": "gas", "unit": "m³", "curve": "counter", "period_s": 60}
+    run = simulated(
+        tmp_path, sensor=[gas], device=[{"devices": "cam1", "drift_ppm": -100_000, "clock_offset_s": 50}]
+    )
+    rows = series(run, kind="gas")
+    duration_s = run.manifest.duration_s
+    assert duration_s - 60 / 0.9 <= run_time_s(rows[-1]) < duration_s
+    assert all(row["value"] is not None for row in rows[:-1])
