@@ -18,8 +18,14 @@ from gateway.api_client import ApiClient
 from gateway.imports.client.earlier_devices import EarlierDevices
 from gateway.imports.client.repeats import check_repeats
 from gateway.imports.client.samples import StoredPages
-from gateway.imports.client.sources import Remembered, SourceMemory, catalogue_name, stated_options
-from gateway.imports.client.stored_codes import with_stored_codes
+from gateway.imports.client.sources import (
+    Remembered,
+    SourceMemory,
+    catalogue_name,
+    stated_options,
+    stored_kinds,
+)
+from gateway.imports.client.stored_codes import stored_code_times
 from gateway.imports.client.uncatalogued import continued_layouts, with_stored_labels
 from gateway.imports.client.unit_clashes import check_losses
 from gateway.mapreduce.aggregates import Count
@@ -107,7 +113,9 @@ class InputFiles:
         with as_bad_file():
             paths = without_empty(input_files(names, text=False))
             sheets = sheets_of(paths, self._memory.options)
-            divided = self._memory.divide([sheet for path in paths for sheet in sheets.get(path, [path])])
+            paths = [sheet for path in paths for sheet in sheets.get(path, [path])]
+            divided = self._memory.divide(paths)
+            self._stored_kinds = stored_kinds(entries, paths, self._memory.options)
         for (earlier, code_page), own_paths in divided.items():
             self._add(own_paths, earlier, code_page)
         check_devices(self._plan)
@@ -132,6 +140,7 @@ class InputFiles:
         expected = expected_input(self._source)
         # An import stores every column, whatever the job that checks it reads.
         wanted = replace(expected.wanted, time=True, needs_dates=True, unread=(), is_complete=False)
+        wanted = replace(wanted, stored_kinds=tuple(self._stored_kinds.items()))
         expected = replace(expected, options=options, wanted=wanted)
         if earlier and expected.missed_keys == "add-or-stop":
             expected = replace(expected, missed_keys="stop")
@@ -201,8 +210,11 @@ class InputFiles:
 
     def _with_stored_codes(self, file: InputFile) -> InputFile:
         assert file.table.layout is not None
-        table = replace(file.table, layout=with_stored_codes(file.table.layout, self._stored_tables))
-        return file._replace(table=table, layout=with_stored_codes(file.layout, self._stored_tables))
+        if self._pages is None:
+            return file
+        times_s = stored_code_times(self._pages, file.table.file, file.table.layout, self._stored_tables)
+        table = replace(file.table, layout=replace(file.table.layout, coded_times_s=times_s))
+        return file._replace(table=table, layout=replace(file.layout, coded_times_s=times_s))
 
     def _skip_repeats(self, *, keep_conflicts: bool) -> None:
         """Leave out the stretches of rows that a file repeats. `copies` compares the files."""

@@ -199,7 +199,7 @@ def _described(path: Path, layout: Layout, options: TableOptions) -> ImportedTab
             time_format=time_format,
             units={},
             second_pass=(),
-            coded_spans_s={},
+            coded_times_s={},
             copies=None,
             sections=(),
             repeats_header=False,

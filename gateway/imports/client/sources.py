@@ -28,13 +28,14 @@ from underlay.data.tables.ambiguity import Ambiguous, Choice
 from underlay.data.tables.checking.series_tags import read_unused_tags, tag_conflict_error
 from underlay.data.tables.checking.units import units_in
 from underlay.data.tables.columns.event_logs import EVENT_KIND
+from underlay.data.tables.columns.spellings import spelling_key
 from underlay.data.tables.copies import EACH_FILE
 from underlay.data.tables.detecting.headers import first_rows
 from underlay.data.tables.detecting.notations import has_local_times
 from underlay.data.tables.detecting.partial_schemas import fits
 from underlay.data.tables.detecting.styles import grouped
 from underlay.data.tables.device_patterns import SUFFIXES, is_pattern, matched_device
-from underlay.data.tables.layout import Layout
+from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.opening.sheet_paths import with_sheet_name
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.parsing.cells import name_of
@@ -264,6 +265,24 @@ def _outlines(paths: Sequence[Path], options: TableOptions) -> Iterator[tuple[Pa
         for files in group:
             for path in files.paths:
                 yield path, files.layout
+
+
+def stored_kinds(
+    entries: Sequence[ImportEntry], paths: Sequence[Path], options: TableOptions
+) -> dict[str, Field]:
+    """The kinds that earlier imports gave to the files' headings, and other spellings of those kinds."""
+    stored: dict[str, Field] = {}
+    for earlier in newest_first(entries):
+        for column in earlier.schema.columns:
+            if column.role == "reading" and column.name:
+                stored.setdefault(column.heading, Field(column.name, -1, column.unit))
+    if not stored or options.schema:
+        return {}
+    headings = {heading for _, layout in _outlines(paths, options) for heading in layout.names}
+    used = {(spelling_key(heading), field.name) for heading, field in stored.items() if heading in headings}
+    return {
+        heading: field for heading, field in stored.items() if (spelling_key(heading), field.name) in used
+    }
 
 
 def stated_options(options: TableOptions) -> TableOptions:

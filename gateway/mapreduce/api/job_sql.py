@@ -326,7 +326,8 @@ def _plan_readings(paths: Sequence[Path], export: JobSource, usage: QueryUsage, 
     )
     if not usage.may_select_all():
         unread = tuple(role for role in ("sequence", "t_gen") if role not in usage.names)
-        wanted = replace(wanted, unread=unread)
+        ignores_times = not any(map(usage.refers_to, ("time", "t_event", "t_gen")))
+        wanted = replace(wanted, unread=unread, ignores_times=ignores_times)
     if "device" in usage.names:
         wanted = replace(wanted, devices=wanted.strings)
     elif not usage.may_select_all():

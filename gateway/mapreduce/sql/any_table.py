@@ -34,7 +34,7 @@ from underlay.data.tables.detecting.untimed import untimed_outline
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.options import TableOptions, states_no_times
 
-_WANTED_BY_SOURCE = Wanted(attributes=("device", "kind"))
+_WANTED_BY_SOURCE = Wanted(attributes=("device", "kind"), ignores_times=True)
 """The planner asks what a job reads. This omits `value`, so that the user need not choose a value column."""
 
 

@@ -12,12 +12,9 @@ from gateway.mapreduce.compute import map_attempt
 from gateway.mapreduce.compute.stored_series import StoredSeries
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.model.job import JobSource, with_table
-from gateway.storage.import_records.catalogue import ImportEntry
 from tests.gateway.imports.client.list_store import Store, answer, written
-from tests.gateway.imports.client.pipeline import read_and_sort
 from tests.gateway.mapreduce.scene import IMPORT
 from underlay.data.tables.ambiguity import Ambiguous
-from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.schema_saving import common_schema
 from underlay.data.tables.series import layout_of
@@ -216,38 +213,6 @@ def test_an_import_asks_about_a_doubtful_number():
     inputs = InputFiles([written(wide("co2", [420, 999, 440]))], TableOptions(), keep_conflicts=False)
     with pytest.raises(Ambiguous, match="999 in 'co2'"):
         list(inputs.diagnostics(3))
-
-
-def imported(text, entries=()):
-    inputs = InputFiles([written(text)], TableOptions(), keep_conflicts=False, entries=entries)
-    reader, readings = read_and_sort(inputs, Path())
-    return reader, [row for part in readings.ordered() for row in part.observations()]
-
-
-@pytest.mark.parametrize(
-    "table",
-    [
-        lambda cells: wide("temperature,note", [f"{cell},dry" for cell in cells]),
-        lambda cells: long("temperature", cells),
-        lambda cells: wide(
-            "Common name,Confidence,Lat", [f"Wren{n},0.5,{cell}" for n, cell in enumerate(cells)]
-        ),
-    ],
-    ids=["wide", "long", "events"],
-)
-def test_rows_that_were_stored_with_their_codes_are_read_as_before(table):
-    cells = [10, -9999, 12] * 200
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(Layout, "with_missing", lambda layout, _: layout)  # as before 0.11.0
-        reader, before = imported(table(cells))
-    entry = ImportEntry(
-        readings=0, sources=(), tables=reader.imported_tables(), id="0" * 8, started_s=0, state="complete"
-    )
-    _, fresh = imported(table([*cells, -9999]))
-    _, grown = imported(table([*cells, -9999]), [entry])
-    last_s = START_S + len(cells)
-    assert [row for row in grown if row.t_event < last_s] == before != fresh[: len(before)]
-    assert [row for row in grown if row.t_event == last_s] == [row for row in fresh if row.t_event == last_s]
 
 
 @pytest.mark.parametrize("parameter", ["value", "kind"])

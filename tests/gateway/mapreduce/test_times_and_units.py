@@ -111,6 +111,87 @@ def test_a_job_without_times_hears_nothing_of_them(tmp_path):
     assert "time-column-guessed" not in {found.code for found in run("count", paths).diagnostics}
 
 
+@pytest.mark.parametrize(
+    "job", ["hourly window=1mo", "select max(time) from readings", "select * from readings"]
+)
+@pytest.mark.parametrize("headings", ["quality_at,sampled_at", "end,start", "ringed on,seen"])
+def test_two_likely_times_stop_what_depends_on_them(tmp_path, job, headings):
+    paths = written(tmp_path, table(headings, RINGED, IN_MAY))
+    with pytest.raises(Ambiguous, match="could be the time") as raised:
+        run(job, paths)
+    answers = [choice.options.columns for choice in raised.value.choices]
+    assert answers == [f"t_event={heading}" for heading in headings.split(",")]
+    assert [len(column(run("hourly window=1mo", paths, columns), "window")) for columns in answers] == [3, 1]
+
+
+@pytest.mark.parametrize(
+    "job",
+    [
+        "count",
+        "select avg(value) from readings",
+        "select count(*) from readings",
+        "select max(seen) from source",
+    ],
+)
+def test_two_likely_times_do_not_stop_other_jobs(tmp_path, job):
+    assert len(run(job, written(tmp_path, table("ringed,seen", RINGED, IN_MAY))).result.table().rows) == 1
+
+
+LATER = "2025-06-11 08:00|2025-07-01 09:20|2025-08-01 08:40"
+USUAL_PAIRS = {
+    "local,utc": (IN_MAY, IN_MAY.replace(" 08", " 06")),
+    "TIMESTAMP_START,TIMESTAMP_END": ("202505010800|202505010830", "202505010830|202505010900"),
+    "day,clock": ("2025-05-01|2025-05-02", "08:00|09:00"),
+    "logged,day": (IN_MAY, "2025-05-01|2025-05-01|2025-05-01"),
+    "eventStart,eventEnd": (IN_MAY, LATER),
+    "valid_from,valid_to": (IN_MAY, LATER),
+    "created,updated": (IN_MAY, LATER),
+    "created,last_modified": (IN_MAY, LATER),
+    "calibrated,timestamp": (RINGED, IN_MAY),
+    "timestamp_local,calibrated": (IN_MAY, RINGED),
+}
+
+
+@pytest.mark.parametrize("headings", USUAL_PAIRS)
+def test_usual_pairs_of_times_need_no_question(tmp_path, headings):
+    outcome = run("hourly window=1mo", written(tmp_path, table(headings, *USUAL_PAIRS[headings])))
+    assert [window[:7] for window in column(outcome, "window")] == ["2025-05"]
+
+
+def spelled(folder, one, other):
+    rows = (f"{heading};2025-05-0{day}T10:00Z" for day, heading in enumerate((one, other), 1))
+    return written(
+        folder,
+        *(f"time,{row}" + f",{n}" * (row.count(",") + 1) for n, row in zip((10, 20), rows, strict=True)),
+    )
+
+
+@pytest.mark.parametrize(
+    ("one", "other", "means"),
+    [
+        ("Water.Temp.C", "Water Temp C", {"water_temp_c": 15}),
+        ("Water Temp C", "Water.Temp.C", {"water_temp_c": 15}),
+        ("Level..cm.", "Level (cm)", {"level": 15}),
+        ("PM2.5", "PM2_5", {"pm2_5": 15}),
+        ("Water.Temp.C", "Water.Temp.C", {"water.temp.c": 15}),
+        ("PM1.0", "PM10", {"pm1.0": 10, "pm10": 20}),
+        ("T -5", "T 5", {"t_-5": 10, "t_5": 20}),
+        ("a.b,a b", "a-b", {"a.b": 10, "a_b": 10, "a-b": 20}),
+    ],
+)
+def test_headings_that_differ_in_punctuation_are_one_kind(tmp_path, one, other, means):
+    outcome = run("select kind, avg(value) from readings group by kind", spelled(tmp_path, one, other))
+    assert dict(outcome.result.table().rows) == means
+    notes = [found for found in outcome.diagnostics if "punctuation" in found.message]
+    assert len(notes) == (len(means) == 1 and one != other)
+
+
+@pytest.mark.parametrize("kind", ["*", "water.temp.c", "Water.Temp.C", "water_temp_c"])
+def test_each_spelling_selects_all_files(tmp_path, kind):
+    paths = spelled(tmp_path, "Water.Temp.C", "Water Temp C")
+    assert column(run(f"hourly window=1y by=kind kind={kind}", paths), "mean") == [15]
+
+
 COSTS = "time,Usage,Unit,Cost;2025-05-01T00:00Z,5,kWh,1.5;2025-05-02T00:00Z,6,kWh,2"
 COSTS_IN_WH = COSTS.replace("kWh", "Wh").replace("-05-", "-06-")
 BOX = "time,device,temperature,humidity,unit;2025-05-01T10:00Z,box1,20,55,C"

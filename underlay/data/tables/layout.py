@@ -159,8 +159,8 @@ class Layout(msgspec.Struct, frozen=True, omit_defaults=True):
     drops_codes: bool = False
     """Whether error codes are no values (`error_codes`). They are values in imports before 0.11.0."""
     not_missing: tuple[str, ...] = ()
-    coded_spans_s: dict[str, tuple[tuple[float, float], ...]] = {}
-    """By device, the inclusive spans of time whose rows keep their error codes, as the store has them."""
+    coded_times_s: dict[str, frozenset[float]] = {}
+    """By device, the times whose rows keep their error codes, as the store has them."""
 
     def with_missing(self, options: TableOptions) -> Layout:
         """A copy that knows which cells are no values."""

@@ -19,6 +19,7 @@ from underlay.data.tables.ambiguity import Ambiguous, Question
 from underlay.data.tables.checking.file_rules import apart
 from underlay.data.tables.columns.column_types import no_numbers_error
 from underlay.data.tables.columns.event_logs import EVENT_KIND
+from underlay.data.tables.columns.spellings import with_one_spelling
 from underlay.data.tables.columns.stated_columns import has_columns
 from underlay.data.tables.columns.time_columns import NoTimeColumn
 from underlay.data.tables.columns.views import (
@@ -61,6 +62,8 @@ def layouts_for(
         options = replace(options, decimal=min(signs, default="."))
         meanings = _meanings(paths, options, needs_time=wanted.time)
     meanings = job_names.with_likely_keys(paths, meanings, options, missed, wanted)
+    if not options.schema:
+        meanings = with_one_spelling(meanings, options.column_map(), dict(wanted.stored_kinds))
     if not wanted.time:
         meanings = list(each_file(note_empty_time_column, paths, meanings))
     is_leap = not options.time_format and any(each_file(needs_leap_year, paths, meanings))
@@ -146,6 +149,8 @@ def _affects(question: Question, layout: Layout, missed: MissedKeys, wanted: Wan
         return wanted.needs_dates
     if question.about == "time":
         return wanted.time
+    if question.about == "time column":
+        return wanted.time and not wanted.ignores_times
     if question.about == "value":
         return "value" in wanted.attributes
     if question.columns and layout.wide and wanted.is_complete:

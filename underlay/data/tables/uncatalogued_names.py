@@ -63,6 +63,8 @@ def may_be_renamed(layout: Layout) -> bool:
         return False
     if layout.added_to_device or "channel" in map(key_of, layout.names):
         return True
+    if layout.wide and any(field.name != kind_and_unit(layout.names[field.at])[0] for field in layout.fields):
+        return True  # it may have the spelling of another file
     return layout.shape == "events" or has_known_format(layout)
 
 

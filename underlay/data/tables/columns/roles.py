@@ -25,7 +25,7 @@ from msgspec.structs import replace
 
 from underlay.data import meaning, rules
 from underlay.data.meaning import DEVICE_NAMES, QUANTITIES, UNIT_NAMES, is_one_of
-from underlay.data.tables.ambiguity import column_argument
+from underlay.data.tables.ambiguity import Choice, Question, column_argument
 from underlay.data.tables.columns import event_logs
 from underlay.data.tables.columns.column_types import (
     ColumnType,
@@ -51,6 +51,7 @@ from underlay.data.tables.columns.stated_columns import check_kinds, find_column
 from underlay.data.tables.columns.time_columns import (
     Columns,
     disagreeing_times,
+    equally_likely_times,
     has_dates,
     same_instants,
     time_columns,
@@ -117,7 +118,10 @@ def assign(
         notes += _about_equal_names(fields)
     if table.guesses_time:
         channel_clocks = list(table.channel_clocks(fields)) if table.wide and shape == "readings" else []
-        notes += channel_clocks or table.rival_times()
+        rivals = table.rival_times()
+        notes += channel_clocks or table.about_rival_times(rivals)
+        if not channel_clocks:  # no single column is right for all channels
+            layout = replace(layout, questions=(*layout.questions, *table.time_questions(rivals)))
     layout = replace(layout, shape=shape, diagnostics=tuple(notes))
     layout = _with_roles(layout, table, fields, options, stem)
 
@@ -563,11 +567,24 @@ class _Table:
 
     # ------------------------------------------------------------------------------------ doubts for the user
 
-    def rival_times(self) -> Iterator[Diagnostic]:
-        """Say which column is the time, if another one would give the rows other days."""
+    def rival_times(self) -> list[int]:
+        """The columns that could be the time too, and would give the rows other days."""
         if self._names[self.time[0]] == "t_event":
-            return
-        others = disagreeing_times(self._names, self._sample, self.time, self.free)
+            return []
+        return disagreeing_times(self._names, self._sample, self.time, self.free)
+
+    def time_questions(self, rivals: Sequence[int]) -> Iterator[Question]:
+        """Ask which column is the time, unless the headings decide."""
+        others = equally_likely_times(self._names, self.time, rivals)
+        if others:
+            choices = []
+            for at in (*self.time, *others):
+                options = TableOptions(columns=f"t_event={column_argument(self._names, [at])}")
+                choices.append(Choice(f"the time is {self._names[at]!r}", options))
+            yield Question("time column", "several columns could be the time, and differ", tuple(choices))
+
+    def about_rival_times(self, others: Sequence[int]) -> Iterator[Diagnostic]:
+        """Say which column is the time."""
         if others:
             taken = "+".join(repr(self._names[at]) for at in self.time)
             problem = f"the time is {taken}, although {self._names[others[0]]!r} has other dates"

@@ -19,6 +19,7 @@ from underlay.data.tables.columns.time_parts import (
     pattern_of_parts,
     without_measurements,
 )
+from underlay.data.tables.parsing.error_codes import CAMEL_HUMP
 from underlay.data.tables.parsing.missing_times import is_missing_time
 from underlay.data.tables.parsing.times import PER_SECOND, format_of, is_date, time_parser
 from underlay.errors import InputError, nearest
@@ -30,6 +31,8 @@ _OF_HANDLING = re.compile(
     r"receiv|insert|upload|ingest|updat|stored|export|scrape|fetch|download|retriev", re.IGNORECASE
 )
 """Such a column says when a reading was handled, not when it was taken."""
+_OF_LATER_STEP = re.compile(r"(?<![a-z])(end|stop|finish|until|to$|modif|edit|expir)")
+"""Such a column ends a period, or says when a row was changed."""
 _UNIX_TIME = re.compile(r"time|epoch|unix|^ts?_", re.IGNORECASE)
 _SMALL_NUMBER = re.compile(r"\d{1,7}([.,]\d*)?")
 """Too short for a Unix time or a date such as 20240501."""
@@ -110,6 +113,24 @@ def disagreeing_times(
         if has_times and _may_time_rows(names[at], cells) and _disagree(sample[time[0]], sample[at]):
             others.append(at)
     return others
+
+
+def equally_likely_times(names: Sequence[str], time: Sequence[int], others: Sequence[int]) -> list[int]:
+    """Those of the `disagreeing_times` whose headings fit as well as that of `time`."""
+
+    def is_named_as_time(at: int) -> bool:
+        return heading_key(names[at]).startswith(("timestamp", "datetime"))
+
+    def is_later_step(at: int) -> bool:
+        return bool(_OF_LATER_STEP.search(CAMEL_HUMP.sub("_", names[at]).lower()))
+
+    if len(time) > 1 or by_spelling("t_event", names, [*time, *others]) >= 0:
+        return []
+    return [
+        at
+        for at in others
+        if is_named_as_time(at) >= is_named_as_time(time[0]) and is_later_step(at) <= is_later_step(time[0])
+    ]
 
 
 def with_half_day(time: tuple[int, ...], sample: Columns, free: Sequence[int]) -> tuple[int, ...]:

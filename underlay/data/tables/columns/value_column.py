@@ -35,7 +35,7 @@ def with_guessed_value(layout: Layout, *, is_standard: bool) -> Layout:
     if len(candidates) == 1:
         guess = f"the value is column {value.at + 1}, {value.name!r}"
         return layout.noting(rules.COLUMN_GUESSED(guess, "Change that with --columns value=NAME."))
-    return replace(layout, questions=(value_question(layout, candidates),))
+    return replace(layout, questions=(*layout.questions, value_question(layout, candidates)))
 
 
 def _likeliest_values(layout: Layout, *, is_standard: bool) -> list[Field]:

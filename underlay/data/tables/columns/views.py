@@ -53,6 +53,8 @@ class Wanted(msgspec.Struct, frozen=True):
     """The patterns and names by which it may select devices."""
     time: bool = True
     """Whether it depends on the times."""
+    ignores_times: bool = False
+    """Whether its table needs times, but its result is the same for any column of times, as in some SQL."""
     attributes: tuple[str, ...] = ("device", "kind", "value")
     """Which of `device`, `kind` and `value` the job depends on."""
     aggregated: tuple[str, ...] = ()
@@ -81,6 +83,8 @@ class Wanted(msgspec.Struct, frozen=True):
     """Which of `sequence` and `t_gen` it does not read."""
     is_complete: bool = False
     """Whether it reads no values beyond the kinds and columns that are named here."""
+    stored_kinds: tuple[tuple[str, Field], ...] = ()
+    """For an import: headings, with the kinds that earlier imports gave them. See `spellings`."""
 
 
 EVERYTHING = Wanted()

@@ -31,7 +31,7 @@ _SIGNED_WORDS = (
 _SIGNED = re.compile(rf"(?<![a-z])({_SIGNED_WORDS.replace(' ', '|')})(?![a-z])|[€$£]")
 """Matches the name or the unit of a quantity that really reaches numbers such as -999."""
 _BRACKETS = re.compile(r"[(\[].*")
-_CAMEL_HUMP = re.compile(r"(?<=[a-z])(?=[A-Z])")
+CAMEL_HUMP = re.compile(r"(?<=[a-z])(?=[A-Z])")
 
 
 class FoundCode(NamedTuple):
@@ -121,7 +121,7 @@ def _codes(
     codes: set[float] = set(GENERAL_CODES)
     if base == "°C" or _TEMPERATURE.search(text):
         codes.add(DISCONNECTED_CELSIUS)
-    elif base in ("W", "kWh") or _SIGNED.search(_CAMEL_HUMP.sub(" ", text).lower()):
+    elif base in ("W", "kWh") or _SIGNED.search(CAMEL_HUMP.sub(" ", text).lower()):
         codes.clear()
     codes.update(stated_numbers(missing, names))
     codes.difference_update(stated_numbers(not_missing, names))

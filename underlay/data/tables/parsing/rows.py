@@ -136,8 +136,8 @@ def readings(
     row_codes = row_log.found
     parsers_of = lru_cache(_KINDS_MAX)(partial(_row_parsers, layout, row_log))
     parsers, named_parsers = parsers_of("", False)
-    coded_spans_s = layout.coded_spans_s
-    parsers_vary = layout.drops_codes and (kind_at >= 0 or bool(coded_spans_s))
+    coded_times_s = layout.coded_times_s
+    parsers_vary = layout.drops_codes and (kind_at >= 0 or bool(coded_times_s))
     device = layout.device_name
     kind = layout.kind_name
     device_has_parts = bool(layout.tags or layout.device_prefix)
@@ -200,7 +200,7 @@ def readings(
             if kind_at >= 0 and not wide:
                 kind = checked_name(cells[kind_at])
             if parsers_vary:
-                keeps_codes = bool(coded_spans_s) and _is_in(coded_spans_s.get(device, ()), t_event)
+                keeps_codes = t_event in coded_times_s.get(device, ())
                 parsers, named_parsers = parsers_of(kind, keeps_codes)
             named: dict[str, Any] = {}
             if named_parsers:
@@ -376,10 +376,6 @@ def _row_parsers(
     if layout.payload >= 0:
         parsers.append(("payload", layout.payload, str))
     return parsers, parsers_of(layout.named)
-
-
-def _is_in(spans_s: Iterable[tuple[float, float]], time_s: float) -> bool:
-    return any(first_s <= time_s <= last_s for first_s, last_s in spans_s)
 
 
 def _time_parser_of(layout: Layout) -> Callable[[str], float]:
