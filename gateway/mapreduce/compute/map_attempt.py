@@ -1,25 +1,12 @@
-"""One attempt at a map task: reading a split by columns or by rows, and leaving out bad records.
-
-One bad record should not fail a job over millions. But a record that raises may already have changed some of
-its key's aggregates, and its failure may be a passing one. So an attempt with new failures is discarded, and
-reports the records that failed. The next attempt gets them as `suspects`. It tries each on an empty collector
-first, and leaves it out if it fails again. A record that kills the process cannot be reported; the progress
-file names it. After the second death it is not tried again (`skip`).
-
-The input's own bad rows (see `bad_rows_limit`) need no second attempt. A task only counts them, because their
-limit is a share of the whole input.
-
-Source: OSDI 2004, §4.6 (skipping bad records).
-"""
+"""One attempt at a map task: reading a split by columns or by rows. `left_out` has its bad records."""
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Container, Iterable, Iterator, MutableSequence, Sequence
+from collections.abc import Iterable, Iterator, MutableSequence, Sequence
 from contextlib import AbstractContextManager, contextmanager, suppress
 from itertools import chain
 from math import inf
-from sys import maxsize
 from typing import Any, cast
 
 import msgspec
@@ -42,14 +29,14 @@ from gateway.mapreduce.compute.check import Sample
 from gateway.mapreduce.compute.files import OnSkipped, place_of, records_of_file
 from gateway.mapreduce.compute.format_watch import with_format_facts
 from gateway.mapreduce.compute.job_globals import JobGlobals
+from gateway.mapreduce.compute.left_out import BadValue, LeftOut, TooManyBadRecords
 from gateway.mapreduce.compute.map_output import MapOutput
 from gateway.mapreduce.compute.profiling import Profiler, profiling
-from gateway.mapreduce.compute.requests import SAMPLES_MAX, BadRecord, Mapped, MapRequest
+from gateway.mapreduce.compute.requests import Mapped, MapRequest
 from gateway.mapreduce.compute.scratch import NO_RECORD, Scratch
 from gateway.mapreduce.compute.stored_series import StoredSeries
 from gateway.mapreduce.compute.unit_watch import UnitWatch
 from gateway.mapreduce.compute.user_calls import watched_collector
-from gateway.mapreduce.data.bad_rows_limit import BAD_ROWS_PARAMETER
 from gateway.mapreduce.data.counters import Counters
 from gateway.mapreduce.data.errors import JobFailed, describe_error
 from gateway.mapreduce.data.keys import BadKey
@@ -58,19 +45,18 @@ from gateway.mapreduce.facts import Facts
 from gateway.mapreduce.inputs.payload_units import Converter, unit_in_name
 from gateway.mapreduce.inputs.same_instant import distinct
 from gateway.mapreduce.inputs.split_file import unpacks_to
-from gateway.mapreduce.inputs.splits import FOLLOWING, TABLES, BadFile, FileSplit, Selection
+from gateway.mapreduce.inputs.splits import FOLLOWING, TABLES, FileSplit, Selection
 from gateway.mapreduce.inputs.stored.imported_columns import RowView
 from gateway.mapreduce.inputs.stored.lookups import Lookups
 from gateway.mapreduce.inputs.stored.stored_view import StoredView
 from gateway.mapreduce.loading.usage import find_usage, wanted_of
 from gateway.mapreduce.model.getters import DeclaresUsage
 from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, Job, target_units
-from gateway.mapreduce.model.operators import Collector, Grouping, UserCodeError
+from gateway.mapreduce.model.operators import Collector, Grouping
 from gateway.mapreduce.model.outputs import outputs_of
 from gateway.mapreduce.model.query import TIMED, VALUE, event, reading
 from gateway.storage.import_records.tables import REMAINDER_KIND, ImportedTable
 from underlay.data.database import connect, has_duckdb
-from underlay.data.tables.parsing.missing_times import NO_TIME
 from underlay.kernel.system import extra_memory
 
 COLUMNAR_BYTES_MIN: float = 1 << 17
@@ -79,22 +65,20 @@ NOTICE_BYTES_MIN = 1 << 19
 """The slow path is not reported for a smaller input, on which it takes a fraction of a second."""
 _TIME_S_MAX = 253_402_300_800
 """The end of the year 9999: a later window has no date."""
-_NO_INDEX = -1
-"""The `BadRecord.index` of a row that is left out at once, without a second attempt."""
-
-
-class _TooManyBadRecords(Exception):
-    """The task exceeded the job's `bad_records_max`."""
-
-
-class _BadValue(Exception):
-    """A built-in aggregate has refused a value, and other aggregates may already have taken its record."""
 
 
 class MapAttempt:
     """One attempt at a map task."""
 
-    def __init__(self, order: MapRequest, job: Job, scratch: Scratch, progress: MutableSequence[int]) -> None:
+    def __init__(
+        self,
+        order: MapRequest,
+        job: Job,
+        scratch: Scratch,
+        progress: MutableSequence[int],
+        *,
+        tries_all: bool = False,
+    ) -> None:
         self._order = order
         self._job = job
         self._operator = job.does
@@ -123,11 +107,7 @@ class MapAttempt:
                 self._rows = RowView(tables, wanted, self._view, self._lookups)
         counts_once = order.job.parameters.get(SAME_INSTANT_PARAMETER) == "once"
         self._drops_stored_copies = counts_once and isinstance(order.given, str)
-        self._has_row_limit = job.bad_records_max is None or BAD_ROWS_PARAMETER in order.job.parameters
-        """Whether bad rows have their own limit. Otherwise they count towards `bad_records_max`."""
-        is_built_in = isinstance(job.does, Grouping) and not job_obstacle(job.does)
-        self._skips_bad_values = self._has_row_limit and is_built_in
-        self._suspects: Container[int] = order.suspects
+        self._tries_all = tries_all
         self._scratch = scratch
         self._progress = progress
         self._budget_bytes = budget_of(order, job)
@@ -143,26 +123,14 @@ class MapAttempt:
         """The file of the current record."""
         self._records = 0
         self._watermark_s = -inf
-        self._bad: list[BadRecord] = []
-        """Records that are left out."""
-        self._failing: list[BadRecord] = []
-        """Records that failed for the first time."""
-        self._rows_without_time = 0
-        """Rows that are left out, but do not count towards `bad_records_max`."""
-        self._examples_without_time: list[BadRecord] = []
-        self._bad_rows = 0
-        self._bad_row_examples: list[BadRecord] = []
-        self._unread_rows = 0
-        """The bad rows that `_records` does not include."""
+        self._left_out = LeftOut(self._order, self._job, self._progress, tries_all=self._tries_all)
         self._lines = 0
 
     def run(self) -> Mapped:
         try:
             return self._run()
-        except _BadValue:
-            careful = MapAttempt(self._order, self._job, self._scratch, self._progress)
-            careful._suspects = range(maxsize)  # every record gets a trial
-            return careful._run()
+        except BadValue:
+            return MapAttempt(self._order, self._job, self._scratch, self._progress, tries_all=True)._run()
 
     def _run(self) -> Mapped:
         # `given` is either a split of files, or the name of a scratch file with stored readings.
@@ -193,7 +161,7 @@ class MapAttempt:
                 return self._by_columns(grouping)
             except MemoryError:
                 reason = f"memory_mb = {self._job.memory_mb} is too little for whole columns"
-            except (Unsuitable, BadKey, OverflowError, _TooManyBadRecords):
+            except (Unsuitable, BadKey, OverflowError, TooManyBadRecords):
                 reason = "a key or value is invalid"
             self._start()
         mapped = self._by_records()
@@ -209,10 +177,10 @@ class MapAttempt:
         else:
             collector = self._units.collector(operator.collector())
         with (
-            suppress(_TooManyBadRecords),
+            suppress(TooManyBadRecords),
             counters,
             profiling(self._order, self._job, self._scratch) as profiler,
-            self._opened(self._on_skipped, profiler) as records,
+            self._opened(self._left_out.on_skipped, profiler) as records,
         ):
             if _has_stored_readings(self._order.given):
                 records = self._series.watched(records)
@@ -237,10 +205,9 @@ class MapAttempt:
                     self._output.spill(operator.pairs_of(piece))
                 yield from records
 
-        with suppress(_TooManyBadRecords), counters:
+        with suppress(TooManyBadRecords), counters:
             self._take_all(other_records(), collector, counters)
-        self._records += sum(batch_sizes)
-        return self._outcome(collector, counters)
+        return self._outcome(collector, counters, in_batches=sum(batch_sizes))
 
     def _stored_pieces(
         self, name: str, wanted: Wanted, *, uses_value: bool, holds_events: bool = True
@@ -307,7 +274,7 @@ class MapAttempt:
             database,
             [split],
             wanted,
-            self._on_skipped,
+            self._left_out.on_skipped,
             self._budget_bytes,
             summarizer,
             on_lines=self._on_lines,
@@ -352,7 +319,9 @@ class MapAttempt:
         except (ValueError, TypeError, OverflowError) as error:
             counters.discard()
             place = place_of(record, self._file)
-            leave_out = self._skip_row if isinstance(error, Unsuitable) else self._leave_out
+            leave_out = (
+                self._left_out.skip_row if isinstance(error, Unsuitable) else self._left_out.skip_record
+            )
             leave_out(place, describe_error(error, self._order.job.file, "mapper", place))
             return
         collector.take(record)
@@ -362,53 +331,28 @@ class MapAttempt:
         if collector.size_bytes > self._budget_bytes:
             self._output.spill(collector.drain())
 
-    def _outcome(self, collector: Collector, counters: Counters) -> Mapped:
+    def _outcome(self, collector: Collector, counters: Counters, in_batches: int = 0) -> Mapped:
         self._lookups.check()
         split = self._order.given
         if isinstance(split, str):
             with suppress(FileNotFoundError), Counters(), self._scratch.reading(split + FOLLOWING) as file:
                 following = list(self._view.records(file, self._job.source))
                 self._series.end_piece(following)
-        # Rows that were left out at once are not counted as records yet.
-        self._records += sum(1 for bad in self._bad if bad.index == _NO_INDEX)
-        failed = len(self._failing) + len(self._bad)
-        if failed > self._job.failed_records_max:
-            return self._fatal_outcome(failed)
-        if self._failing:
-            return Mapped(
-                self._order.output,
-                failure=self._failing[0].error,
-                bad=tuple(self._failing),
-                bad_count=failed,
-                records=self._records,
-            )
+        left_out = self._left_out
+        records = (left_out.records_at_limit or self._records) + in_batches
+        failure = left_out.failure(records)
+        if failure:
+            return failure
         self._progress[0] = NO_RECORD
         return Mapped(
             self._order.output,
             sizes=self._output.finish(collector.drain()),
-            records=self._records + self._unread_rows + self._rows_without_time,
+            records=records + left_out.unread,
             watermark_s=self._watermark_s,
             counters=counters.totals,
-            bad=(*self._bad, *self._bad_row_examples, *self._examples_without_time)[:SAMPLES_MAX],
-            bad_count=len(self._bad) + self._bad_rows,
+            bad=left_out.examples,
+            bad_count=left_out.count,
             facts=self._facts(counters).or_none(),
-        )
-
-    def _fatal_outcome(self, failed: int) -> Mapped:
-        """The outcome if more records have failed than the job allows."""
-        example = self._failing[0] if self._failing else self._bad[0]
-        if failed == self._records:
-            share = "all"
-        else:
-            share = f"{failed} of the first {self._records}"
-        return Mapped(
-            self._order.output,
-            failure=f"job {self._order.job.name}: {example.error} ({share} records fail)",
-            fatal=True,
-            bad_file=example.index == _NO_INDEX,
-            records=self._records,
-            bad=tuple(self._failing[:SAMPLES_MAX]),
-            bad_count=failed,
         )
 
     def _facts(self, counters: Counters) -> Facts:
@@ -419,8 +363,8 @@ class MapAttempt:
             suspect_series=self._series.warnings(),
             misuses=counters.misuses | self._globals.misuses(),
             headings=self._job.imported.headings,
-            rows_without_time=self._rows_without_time,
-            bad_rows=self._bad_rows,
+            rows_without_time=self._left_out.rows_without_time,
+            bad_rows=self._left_out.bad_rows,
             lines=self._lines,
         )
         return with_format_facts(facts, split, self._job, self._wanted, self._view, self._scratch)
@@ -433,29 +377,26 @@ class MapAttempt:
         take = collector.take
         keep_counts = counters.keep
         pending_counts = counters.now
-        suspects = self._suspects
+        left_out = self._left_out
+        suspects = left_out.suspects
         is_retry = bool(order.skip or suspects)
         watermark_s = -inf
         index = -1
         for index, record in enumerate(records):
             progress[0] = index
             if is_retry and index in order.skip:
-                why = f"it crashed or exceeded deadline_s = {self._job.deadline_s:g}"
-                place = place_of(record, self._file)
-                self._bad.append(
-                    BadRecord(index, place, f"the process died twice at the record {place}: {why}")
-                )
+                left_out.on_crashed(index, place_of(record, self._file))
                 continue
             try:
                 if is_retry and index in suspects:
                     self._operator.collector().take(record)  # a trial that cannot corrupt the shared states
                     # A function counts again below. A record counts its guessed value only once.
-                    if not self._skips_bad_values:
+                    if not left_out.skips_bad_values:
                         counters.discard()
                 take(record)
             except Exception as error:
                 counters.discard()
-                self._on_bad(index, record, error)
+                left_out.on_error(index, place_of(record, self._file), error)
                 continue
             if pending_counts:
                 keep_counts()
@@ -464,7 +405,7 @@ class MapAttempt:
                 watermark_s = t_event
                 if t_event >= _TIME_S_MAX:
                     self._check_time(t_event)
-            if collector.size_bytes > budget_bytes and not self._failing:
+            if collector.size_bytes > budget_bytes and not left_out.failing:
                 progress[0] = NO_RECORD
                 self._output.spill(collector.drain())
         self._records = index + 1
@@ -477,58 +418,8 @@ class MapAttempt:
                 "times must be Unix seconds, not milliseconds"
             )
 
-    def _on_skipped(self, where: str, why: str) -> None:
-        error = f"{where}: {why}"
-        if why != NO_TIME:
-            self._skip_row(where, error)
-            return
-        self._rows_without_time += 1
-        if len(self._examples_without_time) < SAMPLES_MAX:
-            self._examples_without_time.append(BadRecord(_NO_INDEX, where, error))
-
     def _on_lines(self, count: int) -> None:
         self._lines += count
-
-    def _skip_row(self, place: str, error: str) -> None:
-        """Leave out a bad row that is not counted as a record."""
-        if self._has_row_limit:
-            self._unread_rows += 1
-            self._count_bad_row(place, error)
-        else:
-            self._leave_out(place, error)
-
-    def _count_bad_row(self, place: str, error: str) -> None:
-        self._bad_rows += 1
-        if len(self._bad_row_examples) < SAMPLES_MAX:
-            self._bad_row_examples.append(BadRecord(_NO_INDEX, place, error))
-
-    def _leave_out(self, record: str, error: str) -> None:
-        self._bad.append(BadRecord(_NO_INDEX, record, error))
-        if len(self._bad) > self._job.failed_records_max:
-            self._records = self._progress[0] + 1
-            raise _TooManyBadRecords
-
-    def _on_bad(self, index: int, record: AnyRecord, error: Exception) -> None:
-        source = self._order.job
-        if isinstance(error, UserCodeError) and error.__cause__:
-            cause = error.__cause__
-        else:
-            cause = error
-        if isinstance(cause, BadFile):  # the job has asked for a column that cannot be read
-            raise cause
-        place = place_of(record, self._file)
-        bad = BadRecord(index, place, describe_error(cause, source.file, "mapper", place))
-        if self._skips_bad_values and isinstance(cause, Unsuitable):
-            if index not in self._suspects:
-                raise _BadValue
-            self._count_bad_row(place, bad.error)
-        elif index in self._order.suspects:
-            self._bad.append(bad)
-        else:
-            self._failing.append(bad)
-        if len(self._failing) + len(self._bad) > self._job.failed_records_max:
-            self._records = index + 1
-            raise _TooManyBadRecords
 
     @contextmanager
     def _opened(self, left_out: OnSkipped, profiler: Profiler | None) -> Iterator[Iterator[AnyRecord]]:

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from gateway.mapreduce import JobSource
 from gateway.mapreduce.columnar import cells
 from gateway.mapreduce.columnar.scan import Wanted, scan
-from gateway.mapreduce.compute import map_attempt, tasks
+from gateway.mapreduce.compute import left_out, map_attempt, tasks
 from gateway.mapreduce.compute.files import records_of_file
 from gateway.mapreduce.compute.scratch import DiskScratch
 from gateway.mapreduce.inputs.splits import BadFile, FileGroup, FileSplit, Selection
@@ -170,7 +170,7 @@ def test_missing_values_give_the_same_result_on_both_paths(seed, case, database,
 
 def batch_rows_with_same_result(query, files, seed, tmp_path, monkeypatch):
     """Assert that a job has the same outcome on both paths, and return the number of rows in batches."""
-    monkeypatch.setattr(map_attempt, "SAMPLES_MAX", 1000)
+    monkeypatch.setattr(left_out, "SAMPLES_MAX", 1000)
     monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", inf)
     expected = outcome(query, files, tmp_path / "rows")
 
