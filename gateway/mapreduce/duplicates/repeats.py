@@ -1,8 +1,8 @@
 """Reads tables to find the stretches of rows that each of them repeats. `stretches` has the rule.
 
 The first pass reads only devices, kinds and times. The second reads the tables in which the time of a series
-goes both forward and back, or may stand still at a repeated header. Such a table is compared in memory, with
-24 bytes for a row and 4 for a cell.
+goes both forward and back, or in which readings may share an instant. Such a table is compared in memory,
+with 24 bytes for a row and 4 for a cell.
 """
 
 from __future__ import annotations
@@ -64,12 +64,11 @@ def _candidates(tables: Sequence[Compared], workspace: Workspace) -> dict[int, l
     suspects = set(numbers[profile.table["suspect"]].tolist())
     candidates = {}
     for table in tables:
-        lines = []
         # Events often share an instant, so a header between two of them shows nothing.
         if table.number in suspects and table.layout.shape == "readings":
-            lines = later_header_lines(table.file.file, table.layout)
-        if lines or table.number in turning:
-            candidates[table.number] = lines
+            candidates[table.number] = later_header_lines(table.file.file, table.layout)
+        elif table.number in turning:
+            candidates[table.number] = []
     return candidates
 
 

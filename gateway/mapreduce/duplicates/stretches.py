@@ -10,8 +10,11 @@ instant. A pass is a *repeat* if it agrees at two successive instants, and its e
 
 A download in the opposite order, which steps back at least three times in succession, is one pass.
 
-A single shared instant is evidence only at a *seam*: a repeated header divides two downloads, and one of them
+A single shared instant is evidence at a *seam*: a repeated header divides two downloads, and one of them
 ends at the instant at which the other begins.
+
+A *regular* series of readings needs no such evidence. Nine of ten steps between its rows have one length, and
+no instant has different rows. It has one row for each instant, so any further row is a copy.
 
 Time also steps back for other reasons, and then values may agree by chance. So these are no repeats:
 
@@ -40,6 +43,8 @@ _ROWS_MAX = 1 << 19
 """Series are compared in groups of about this many rows."""
 _REVERSED_STEPS_MIN = 3
 """Fewer steps back in succession may be late rows."""
+_REGULAR_STEPS_MIN = 9
+"""Of ten steps, this many have the same length in a regular series. A shorter series is never regular."""
 _HOUR_S = 3600
 _CLOCK_CHANGE_HOURS = (22, 23, 0, 1, 2, 3)
 
@@ -69,9 +74,11 @@ def find_repeats(
         downloads = np.searchsorted(header_lines, group["line"])
         repeats = _repeats_in(group, downloads, has_local_times=has_local_times, has_events=has_events)
         lines.append(repeats.lines)
+        if not has_events:
+            lines.append(_copies_in_regular_series(group, has_local_times=has_local_times))
         if repeats.differing:
             differing.append(repeats.differing)
-    return Repeats(np.concatenate(lines), min(differing, default=None))
+    return Repeats(np.unique(np.concatenate(lines)), min(differing, default=None))
 
 
 def _groups(rows: NDArray[Any]) -> Iterator[NDArray[Any]]:
@@ -81,6 +88,38 @@ def _groups(rows: NDArray[Any]) -> Iterator[NDArray[Any]]:
     for number in np.unique(numbers):
         group = rows[numbers == number]
         yield group[np.lexsort((group["line"], group["series"]))]
+
+
+def _copies_in_regular_series(rows: NDArray[Any], *, has_local_times: bool) -> Integers:
+    """Return the lines of the copies. `rows` are sorted by series and line."""
+    lines = [np.empty(0, np.int64)]
+    for series in np.split(rows, np.flatnonzero(starts_run(rows["series"]))[1:]):
+        if not _is_regular(series["time_s"]):
+            continue
+        by_time = series[np.argsort(series["time_s"], kind="stable")]
+        further = np.flatnonzero(~starts_run(by_time["time_s"]))
+        if has_local_times:
+            further = further[~_may_occur_twice(by_time["time_s"][further])]
+        if (by_time["cells"][further] == by_time["cells"][further - 1]).all():
+            lines.append(by_time["line"][further])
+    return np.concatenate(lines)
+
+
+def _is_regular(times_s: Doubles) -> bool:
+    if len(times_s) <= _REGULAR_STEPS_MIN:
+        return False
+    steps_s = np.abs(np.diff(times_s)).round(3)  # fractions of a second are not exact
+    usual_s = np.median(steps_s)
+    return bool(usual_s > 0 and 10 * np.sum(steps_s == usual_s) >= _REGULAR_STEPS_MIN * len(steps_s))
+
+
+def _may_occur_twice(times_s: Doubles) -> Mask:
+    """Whether each local time lies in an hour that some zone has twice."""
+    hours, numbers = np.unique(times_s // _HOUR_S, return_inverse=True)
+    is_repeated = [
+        hour % 24 in _CLOCK_CHANGE_HOURS and is_repeated_somewhere(hour * _HOUR_S) for hour in hours.tolist()
+    ]
+    return np.array(is_repeated, bool)[numbers]
 
 
 class _Visits(NamedTuple):

@@ -131,6 +131,24 @@ def test_an_import_stores_each_row_once(files, bytes_min, monkeypatch):
         assert answer("select count(*) from source")[1] == [(4,)]
 
 
+@pytest.mark.parametrize("bytes_min", [0, 1 << 20], ids=["by column", "by row"])
+@pytest.mark.parametrize(
+    "hours", [[*range(8), *range(7, 14)], [*range(13), 13, 12, 11]], ids=["one instant", "short and reversed"]
+)
+def test_a_regular_series_counts_each_instant_once(hours, bytes_min, monkeypatch):
+    monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", bytes_min)
+    monkeypatch.setattr(usual_rows, "FILE_BYTES_MIN", bytes_min)
+    paths = write({"a.csv": table("rain", *(f"{hour:02},{hour}" for hour in hours))})
+    assert job("resample", SUM, paths) == 91
+    assert job("resample", SUM | KEEP, paths) == sum(hours)
+    assert dict(run_local(MAPPER, paths).rows())["rain"] == 91
+    assert sql("select sum(value) from readings", paths) == 91
+    assert sql("select count(*) from source", paths) == 14
+    store = Store()
+    store.add(*paths)
+    assert store.job(source_of("resample", SUM))[0][-2:] == (14, 91)
+
+
 @pytest.mark.slow
 def test_dask_counts_a_repeated_stretch_once():
     assert job("resample", SUM, write(INPUTS["also in another file"]), "dask") == 10

@@ -83,6 +83,42 @@ def test_one_shared_instant_counts_once_if_a_header_divides_the_downloads(rows, 
     assert repeats(table, header_lines=header_lines) == (copies, None)
 
 
+def log(*downloads):
+    return [(0, time_s, 1 + time_s % 3) for download in downloads for time_s in download]
+
+
+@pytest.mark.parametrize(
+    ("rows", "copies"),
+    [
+        pytest.param(log(range(6), range(5, 10)), [7], id="one shared instant"),
+        pytest.param(log(range(11), range(10, 21), range(20, 30)), [12, 23], id="three downloads"),
+        pytest.param(log(range(9, -1, -1), range(18, 8, -1)), [20], id="newest first"),
+        pytest.param(log(range(10), [10, 9, 8]), [12, 13], id="three rows in reverse"),
+        pytest.param(log(range(10), [9, 8]), [11, 12], id="two rows in reverse"),
+        pytest.param(log(range(15), range(14, 20), range(50, 60)), [16], id="an outage"),
+        pytest.param([(0, t / 10, v) for _, t, v in log(range(9), range(8, 20))], [10], id="ten a second"),
+        pytest.param(log(range(5), range(4, 9)), [], id="too short to be regular"),
+        pytest.param([(0, n * n, 2) for n in [*range(20), *range(19, 40)]], [], id="two tips of a gauge"),
+        pytest.param(log(sorted([*range(30), *range(0, 30, 4)])), [], id="a storm with many double tips"),
+        pytest.param(log(sorted([*range(30)] * 2)), [], id="two rows at every instant"),
+        pytest.param([*log(range(20), range(19, 40)), (0, 39, 9)], [], id="different rows at an instant"),
+    ],
+)
+def test_a_regular_series_has_one_row_for_each_instant(rows, copies):
+    assert repeats(rows) == (copies, None)
+
+
+def test_equal_events_stay_although_they_are_regular():
+    assert repeats(log(range(20), range(19, 40)), has_events=True) == ([], None)
+
+
+def test_a_regular_series_keeps_the_hour_that_local_times_have_twice():
+    hours = [*range(-20, 1), *range(31), *range(30, 40)]
+    rows = [(0, CLOCKS_GO_BACK_S + 3600 * hour, 5) for hour in hours]
+    assert repeats(rows, has_local_times=True) == ([53], None)
+    assert repeats(rows) == ([22, 53], None)
+
+
 def test_a_stretch_with_a_corrected_value_is_doubtful_unless_it_has_events():
     rows = series("1:1 2:2 3:3 4:4 2:2 3:3 4:9 5:5")
     assert repeats(rows) == ([5, 6], (4, 7))
