@@ -99,6 +99,44 @@ def test_sheets_without_times_are_counted_together():
     assert sql("select sum(nests) from source") == [(10,)]
 
 
+BIRDS = [["species", "nests"], ["wren", 2], ["robin", 3]]
+TREES = [["tree", "height"], ["oak", 20], ["ash", 15.5], ["elm", 9]]
+
+
+@pytest.mark.parametrize("others", [{}, {"More birds": BIRDS}])
+def test_different_tables_without_times_are_a_question(others):
+    workbook({"Birds": BIRDS, "About": NOTES, "Trees": TREES, **others})
+    count = "select count(*) from source"
+    with pytest.raises(Ambiguous) as question:
+        sql(count)
+    answers = [sql(count, sheet=choice.options.sheet) for choice in question.value.choices[:2]]
+    assert answers == [[(2 + 2 * len(others),)], [(3,)]]
+    result = invoke(["job", "run", "count", "--input", "rain.xlsx"])
+    assert result.exit_code == 2
+    assert "--sheet Trees" in result.output
+
+
+@pytest.mark.parametrize(("column", "total"), [("nests", 5), ("height", 44.5)])
+def test_a_job_takes_the_only_table_without_times_that_has_its_column(column, total):
+    workbook({"Birds": BIRDS, "Trees": TREES})
+    (row,) = job("count", {"sum": column}).result.table().rows
+    assert row[-1] == total
+
+
+@pytest.mark.parametrize(
+    "notes",
+    [
+        NOTES,
+        [["column", "meaning"], ["species", "English name"], ["nests", "occupied nests"]],
+        [["key", "entry"], ["site", "Oak wood"], ["observer", "Ann"], ["year", 2024], ["plots", 4]],
+        [],
+    ],
+)
+def test_a_table_without_times_beside_notes_needs_no_question(notes):
+    workbook({"Birds": BIRDS, "About": notes})
+    assert sql("select sum(nests) from source") == [(5,)]
+
+
 def test_different_tables_are_a_question():
     workbook({**MONTHS, "Air": TEMPERATURES})
     with pytest.raises(Ambiguous) as question:

@@ -10,14 +10,15 @@ import re
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from functools import partial
+from itertools import zip_longest
 from pathlib import Path
 
 from msgspec.structs import replace
 
 from underlay.data import rules
 from underlay.data.tables.ambiguity import Ambiguous, Choice
-from underlay.data.tables.columns.views import EVERYTHING, Wanted, find_column, kinds_read
-from underlay.data.tables.detecting.headers import header_line_of
+from underlay.data.tables.columns.views import EVERYTHING, Wanted, columns_called, find_column, kinds_read
+from underlay.data.tables.detecting.headers import first_rows, header_line_of
 from underlay.data.tables.detecting.sheets import about_unread_sheets, sheet_tables
 from underlay.data.tables.detecting.sniffing import blaming
 from underlay.data.tables.detecting.untimed import untimed_outline
@@ -27,7 +28,7 @@ from underlay.data.tables.opening import containers
 from underlay.data.tables.opening.per_file import each_file, reads_file
 from underlay.data.tables.opening.sheet_paths import sheet_of, sheet_path, workbook_of
 from underlay.data.tables.options import ALL_SHEETS, SHEET_SEPARATOR, TableOptions
-from underlay.data.tables.parsing.cells import name_of
+from underlay.data.tables.parsing.cells import name_of, number_of
 from underlay.data.tables.schema import stated
 from underlay.errors import InputError
 from underlay.wording import abridged_list
@@ -108,9 +109,23 @@ def _tables(path: Path, workbook: Layout, options: TableOptions, sheets: list[st
     if timed:
         best = min(table.content for table in timed)
         return _by_headings([table.layout for table in timed if table.content == best])
-    # Without times, only a heading that recurs tells a table from notes.
+    # Without times, a table differs from notes in headings that recur, or in a column of numbers.
     tables = _by_headings(list(_untimed_outlines(path, options, sheets)))
-    return [table for table in tables if len(table) > 1]
+    return [table for table in tables if len(table) > 1 or _has_numbers(path, table[0])]
+
+
+def _has_numbers(path: Path, layout: Layout) -> bool:
+    """Whether a column has several numbers, and more numbers than other cells."""
+    for column in zip_longest(*first_rows(path, layout), fillvalue=""):
+        cells = list(filter(str.strip, column))
+        numbers = 0
+        for cell in cells:
+            with suppress(ValueError):
+                number_of(cell)
+                numbers += 1
+        if numbers >= 2 and numbers > len(cells) / 2:
+            return True
+    return False
 
 
 def _untimed_outlines(path: Path, options: TableOptions, sheets: list[str]) -> Iterator[Layout]:
@@ -131,6 +146,9 @@ def _by_headings(layouts: list[Layout]) -> list[_Table]:
 
 def _may_be_read(path: Path, layout: Layout, options: TableOptions, kind: str, wanted: Wanted) -> bool:
     """Whether a table may have a kind or a column that the job names. A job that names none reads all."""
+    names = wanted.numbers or wanted.columns
+    if not layout.time:
+        return not names or any(columns_called(name, list(layout.names)) for name in names)
     if not layout.wide:
         return True
     try:
@@ -141,7 +159,6 @@ def _may_be_read(path: Path, layout: Layout, options: TableOptions, kind: str, w
         return True
     if wanted.kinds:
         return False
-    names = wanted.numbers or wanted.columns
     return not names or any(find_column(layout, name) for name in names)
 
 
