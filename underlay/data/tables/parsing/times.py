@@ -412,6 +412,7 @@ def _number(cell: str) -> float:
     return number_of(cell, decimal)
 
 
+@lru_cache(maxsize=8192)  # the files of a folder often have the same times
 def _written(text: str, form: str) -> datetime:
     """Parse a date that is not ISO 8601, with an optional time of day and zone. Raises ValueError."""
     since_midnight = timedelta()
