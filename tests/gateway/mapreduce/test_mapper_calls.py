@@ -143,6 +143,19 @@ def test_a_job_that_reads_only_columns_gets_each_row_once(tmp_path, statement):
     assert rain(written(tmp_path, WEATHER), statement) == 6
 
 
+@pytest.mark.parametrize(
+    ("statement", "by_default"),
+    [("pass", 6), ("assert record.kind", 6), ("assert record.fields['rain']", 3)],
+)
+def test_a_count_that_states_its_records_does_not_depend_on_an_assert(tmp_path, statement, by_default):
+    def count(records):
+        text = RAIN.replace("record.fields['rain']", "1").format(statement=statement, records=records)
+        ((_, total),) = run(JobSource("j", "j.py", text), "local", written(tmp_path, WEATHER)).result.rows()
+        return total
+
+    assert list(map(count, ["", 'records="rows"', 'records="readings"'])) == [by_default, 3, 6]
+
+
 @pytest.mark.parametrize("as_object", [False, True], ids=["file", "object"])
 @pytest.mark.parametrize("statement", ["assert record.kind", "print(record.kind, record.value)"])
 @pytest.mark.parametrize(
