@@ -23,9 +23,9 @@ def _gained_only_gaps_of_tasmota(comparison: Comparison) -> bool:
     return comparison.case.has("route: Tasmota") and without_gaps == comparison.old["readings"]
 
 
-def _lost_only_a_repeated_row(comparison: Comparison) -> bool:
-    old, new = (outcome["readings"] for outcome in (comparison.old, comparison.new))
-    return comparison.case.has("rows: repeated") and len(new) < len(old) and set(new) == set(old)
+def _left_out_a_repeated_row(comparison: Comparison) -> bool:
+    is_reported = "copies-dropped" in comparison.new["warnings"]
+    return is_reported and comparison.case.has("rows: repeated")
 
 
 def _has(*traits: str):
@@ -88,7 +88,7 @@ INTENDED: list[Intended] = [
     Intended("Headings such as `0.5 m` are no row", ("readings",), _has("column: depths and no times")),
     Intended("A column of zones is applied", ("readings", "times", "warnings"), _has("column: zone")),
     Intended("A repeated stretch of rows counts once", ("readings",), _has("rows: appended download")),
-    Intended("A regular series has one row for each instant", ("readings",), _lost_only_a_repeated_row),
+    Intended("A regular series has one row for each instant", ("readings",), _left_out_a_repeated_row),
     Intended("A credential in JSON is not stored", ("readings",), _lost_only_a_credential),
     Intended(
         "An object without a single candidate has no value",

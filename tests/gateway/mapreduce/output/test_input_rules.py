@@ -122,7 +122,7 @@ def test_a_job_that_ran_elsewhere_is_checked_across_folders(tmp_path):
 @pytest.mark.parametrize(
     ("row", "code", "text"),
     [
-        (CLEAN[0], "duplicate-readings", "1 repeated reading "),
+        (CLEAN[0], "copies-dropped", "the copies in 1 row "),
         (f"d0,t,{START_S + 900},", "rows-unused", "no value in 1 of 3,001"),
         (f"d0,h,{START_S},1", "rows-unused", "1 row of other kinds"),
     ],
