@@ -6,7 +6,7 @@ in Home Assistant's `total_increasing`. Every reading that is not a plain rise i
 
 from __future__ import annotations
 
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Iterable, Iterator
 from decimal import MAX_PREC, Context, Decimal
 from fractions import Fraction
@@ -18,7 +18,7 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
-from gateway.mapreduce.aggregates.exact import rounded
+from gateway.mapreduce.aggregates.exact import fixed, rounded
 from gateway.mapreduce.aggregates.ordered import SortedPoints
 from gateway.mapreduce.aggregates.time_weighted import (
     NO_VALUE,
@@ -43,12 +43,14 @@ _FIRST_STEPS = 1000
 """So many steps are searched for the usual changes with which a series starts."""
 _MISSED_READING = 1.5
 """Between one interval or change, and the two that a missed reading gives."""
+_NOTHING = Fraction(0)
 _EXACT = Context(prec=MAX_PREC)
 
 
 class Increase(TimeWeighted):
     """By how much a counter rose in a window; None if that is unknown.
 
+    A step counts where it ends. An unusually large one that spans a whole window is spread over its time.
     A fall by more than 10 % is a restart from 0. A smaller one is subtracted, so that jitter cancels.
     A fall is ignored if the counter then jumps back to its old count.
     """
@@ -76,32 +78,41 @@ class _Step(NamedTuple):
 
 
 class _UsualChanges:
-    """The sizes of the latest changes that hide no missing readings.
+    """The sizes of changes that hide no missing readings.
 
     Such a change took about a window at most. Or it is a tick, such as the tip of a rain gauge that reports
-    only changes: it equals the change before it, although it took a different time.
+    only changes: most changes have this size, although they took different times.
     """
 
-    def __init__(self) -> None:
-        self.sizes: deque[Decimal] = deque(maxlen=_USUAL_CHANGES)
-        self._rise = Decimal(0)
-        self._duration_s = 0.0
+    def __init__(self, first_steps: list[_Step], window_s: float) -> None:
+        """No changes precede the first steps of a series, so those that follow stand in for them."""
+        self._sizes: deque[Decimal] = deque(maxlen=_USUAL_CHANGES)
+        changes = [
+            (step.rise, step.time_s - before.time_s) for before, step in pairwise(first_steps) if step.rise
+        ]
+        for rise, duration_s in changes:
+            if len(self._sizes) < _USUAL_CHANGES:
+                self.add(rise, duration_s, window_s)
+        self._tick = Decimal(0)
+        for size, count in Counter(rise for rise, _ in changes).most_common(1):
+            durations_s = [duration_s for rise, duration_s in changes if rise == size]
+            if count > len(changes) / 2 and not isclose(min(durations_s), max(durations_s), rel_tol=0.1):
+                self._tick = abs(size)
 
     def add(self, rise: Decimal | None, duration_s: float, window_s: float) -> None:
-        if not rise:
-            return
-        is_tick = rise == self._rise and not isclose(duration_s, self._duration_s, rel_tol=0.1)
-        if is_tick or duration_s < _MISSED_READING * window_s:
-            self.sizes.append(abs(rise))
-        self._rise, self._duration_s = rise, duration_s
+        if rise and duration_s < _MISSED_READING * window_s:
+            self._sizes.append(abs(rise))
+
+    def are_exceeded_by(self, rise: Decimal) -> bool:
+        return rise > Decimal(_MISSED_READING) * max([self._tick, *self._sizes])
 
 
 class _HeldCounter(HeldValue):
     """Counts each step in the window where it ends. A step that ends at midnight belongs to the day before.
 
-    A meter keeps counting while it is unavailable, so a step may span a gap. If an unusually large step
-    spans a whole window, nothing says when that use occurred, so all windows that it touches are unknown.
-    Any other step counts, but the coverage shows if half of a window's rise may have come before it.
+    A meter keeps counting while nobody reads it. So an unusually large step that spans a whole window, an
+    *outage*, is spread evenly over its time, which does not count as covered. For any other step, the
+    coverage shows if half of a window's rise may have come before it.
     """
 
     def __init__(self, aggregate: TimeWeighted, hold_max_s: float) -> None:
@@ -110,7 +121,11 @@ class _HeldCounter(HeldValue):
         self._next: _Step | None = None
         self._read_s = inf
         self._first_steps: list[_Step] = []
-        self._usual = _UsualChanges()
+        self._usual = _UsualChanges([], 0)
+        self._spread = _NOTHING
+        """The part of the next step that belongs to earlier windows."""
+        self._counted_s = -inf
+        """The end of the previous window."""
 
     def summarize(self, readings: SortedPoints) -> Any:
         changes = []
@@ -133,52 +148,68 @@ class _HeldCounter(HeldValue):
 
     def advance(self, period: Period, summary: Any) -> float | None:
         self.incidents = []
-        self._learn_first_changes(period.window_s)
+        if self._first_steps:
+            self._usual = _UsualChanges(self._first_steps, period.window_s)
+            self._first_steps = []
         self._read_until(period.start_s, period)
-        earlier_rise = self._rise_before(period.start_s)
-        starts_in_outage = self._is_outage(period)
-        if starts_in_outage and self._next and self._next.time_s <= period.end_s:
-            self.incidents.append(Incident("outage", self._next.time_s, f"by {self._next.rise}"))
-        rise = self._read_until(period.end_s, period)
+        if period.start_s == period.end_s:  # it only passes on the readings before `since`
+            self._integrate(period, summary and summary[0])
+            return None
+        rise, earlier_rise, outage_s = self._read_window(period)
 
         # A count says nothing about later use, so the last one does not hold up to `until`.
         ends_data = self._next is None and self._read_s < period.end_s
         _, covered = self._integrate(period._replace(ends_data=ends_data), summary and summary[0])
         self.coverage = 0.0
-        if starts_in_outage or self._is_outage(period) or self._read_s == inf:
+        if self._read_s == inf or (rise is None and not covered):
             return None
         if covered and self._read_s > period.start_s:
-            self.coverage = period.share(covered)
+            self.coverage = min(period.share(covered), 1 - outage_s / period.window_s)
         if rise and 0 < rise <= 2 * earlier_rise:
             self.coverage = min(self.coverage, max(0.0, float(1 - earlier_rise / rise)))
-        if rise is None and not covered:
-            return None
-        return rounded(Fraction(rise or 0))
+        return rounded(rise or _NOTHING)
 
-    def _learn_first_changes(self, window_s: float) -> None:
-        """No changes precede the first steps of a series, so those that follow stand in for them."""
-        for before, step in pairwise(self._first_steps):
-            if len(self._usual.sizes) < _USUAL_CHANGES:
-                self._usual.add(step.rise, step.time_s - before.time_s, window_s)
-        self._first_steps = []
+    def _read_window(self, period: Period) -> tuple[Fraction | None, Fraction, float]:
+        """Return a window's rise, how much of that may have come before it, and the time in outages."""
+        earlier_rise = self._rise_before(period.start_s)
+        outage_s = 0.0
+        if self._next and self._is_outage(period):
+            if self._counted_s < period.start_s:  # the earlier part lies before `since`
+                self._spread = earlier_rise
+            earlier_rise = _NOTHING
+            if self._next.time_s <= period.end_s:
+                self.incidents.append(Incident("outage", self._next.time_s, f"by {self._next.rise}"))
+                outage_s = self._next.time_s - period.start_s
+        self._counted_s = period.end_s
 
-    def _rise_before(self, time_s: float) -> Decimal:
+        spread = self._spread
+        steps = self._read_until(period.end_s, period)
+        if self._is_outage(period):
+            self._spread = self._rise_before(period.end_s)
+            outage_s += period.end_s - max(self._read_s, period.start_s)
+        elif steps is None:
+            return None, earlier_rise, outage_s
+        return Fraction(steps or 0) + self._spread - spread, earlier_rise, outage_s
+
+    def _rise_before(self, time_s: float) -> Fraction:
         """The part of the next step that lies before a time, if the counter rose evenly."""
-        if not self._next or not self._next.rise:
-            return Decimal(0)
-        elapsed_s = Decimal(time_s) - Decimal(self._read_s)
-        return self._next.rise * elapsed_s / (Decimal(self._next.time_s) - Decimal(self._read_s))
+        if not self._next or not self._next.rise or time_s == self._read_s:
+            return _NOTHING
+        read_s = fixed(self._read_s)
+        return Fraction(self._next.rise) * Fraction(fixed(time_s) - read_s, fixed(self._next.time_s) - read_s)
 
     def _is_outage(self, period: Period) -> bool:
         """Whether the next step touches this window, spans it or a neighbour, and is unusually large."""
         if not self._next or self._read_s >= period.end_s:
             return False
+        if self._spread:  # windows may differ in length, but must agree about a step
+            return True
         first_s = period.start_s - period.skipped_s
         starts_s = (first_s - period.window_s, first_s, first_s + period.window_s)
         if not any(self._read_s <= start_s < self._next.time_s - period.window_s for start_s in starts_s):
             return False
         # A counter that reports only changes is silent too, but then continues with a step of its usual size.
-        return (self._next.rise or 0) > Decimal(_MISSED_READING) * max(self._usual.sizes, default=0)
+        return self._usual.are_exceeded_by(self._next.rise or Decimal(0))
 
     def _read_until(self, end_s: float, period: Period) -> Decimal | None:
         """Take the readings up to and at a time. Return the sum of their steps, if there are any."""
@@ -194,6 +225,7 @@ class _HeldCounter(HeldValue):
             if rise is not None:
                 total = _EXACT.add(total or 0, rise)
             self._next = next(self._steps, None)
+            self._spread = _NOTHING
         return total
 
 

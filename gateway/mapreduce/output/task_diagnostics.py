@@ -21,7 +21,7 @@ _INCIDENTS = {
     "reset": (rules.COUNTER_RESTART, "fall", "counted {} of a counter as a restart from 0"),
     "ignored": (rules.COUNTER_STEPS, "low value", "ignored {} of a counter"),
     "fall": (rules.COUNTER_STEPS, "fall", "subtracted {} of a counter"),
-    "outage": (rules.COUNTER_STEPS, "rise", "left out {} of a counter across windows without readings"),
+    "outage": (rules.PARTLY_COVERED, "rise", "spread {} of a counter evenly over windows without readings"),
 }
 """The rule, the counted noun and the message for each `Incident.what`."""
 

@@ -61,7 +61,7 @@ def resampled(folder, changes, **parameters):
         pytest.param(
             [(0, 100), (1, 101), (25, 102), (73, 150), (97, 151)],
             {"how": "increase"},
-            [1, None, None, None, 1],
+            [1, 24, 24, 1, 1],
             id="an outage",
         ),
         pytest.param([(0, 100), (1, 101), (49, 102)], {"how": "increase"}, [1, 0, 1], id="an idle meter"),
@@ -71,10 +71,16 @@ def resampled(folder, changes, **parameters):
                 (
                     "an outage comes first",
                     [(0, 100), (49, 149), (73, 173), (74, 174)],
-                    [None, None, None, 25],
+                    [24, 24, 1, 25],
                 ),
-                ("a slow outage", [(0, 100), (1, 110), (49, 130), (73, 140)], [None, None, None, 10]),
-                ("sparse readings", [(0, 100), (48, 110), (96, 120)], [None] * 5),
+                ("a slow outage", [(0, 100), (1, 110), (49, 134), (73, 144)], [21.5, 12, 0.5, 10]),
+                ("sparse readings", [(0, 100), (48, 110), (96, 120)], [5, 5, 5, 5, None]),
+                (
+                    "a gas meter with two equal readings by hand",
+                    [(0, 100), (48, 112), (120, 124), (192, 133), (240, 149)],
+                    [6, 6, 4, 4, 4, 3, 3, 3, 8, 8, None],
+                ),
+                ("a water meter reports changes", [(0, 9), (1, 17), (2, 19), (60, 25)], [10, 0, 6]),
                 ("an idle meter comes first", [(0, 100), (49, 101), (50, 102)], [0, 0, 2]),
                 ("rare tips", [(0, 5), (49, 5.2), (130, 5.4)], [0, 0, 0.2, 0, 0, 0.2]),
                 ("uneven changes", [(0, 1), (1, 2), (2, 5), (3, 6), (49, 9)], [5, 0, 3]),
@@ -205,8 +211,8 @@ def test_a_counter_reports_what_is_no_plain_rise(tmp_path, counts, message):
 @pytest.mark.parametrize(
     ("count", "silent_days"),
     [
-        (220, [(None, 0)] * 3),
-        (140, [(None, 0)] * 3),
+        (230, [(40, 0)] * 3),
+        (140, [(10, 0)] * 3),
         (120, [(0, 0), (0, 0), (10, 1 / 3)]),
         (110, [(0, 0), (0, 0), (0, 1)]),
     ],
@@ -222,6 +228,33 @@ def test_a_counter_does_not_cover_days_without_readings(tmp_path, count, silent_
         (None, 0),
     ]
     assert ("outage" in result.facts.incidents) == (count > 120)
+
+
+@pytest.mark.parametrize("since", [{}, {"since": "2025-01-12"}])
+def test_an_outage_is_spread_and_not_covered(tmp_path, since):
+    quarters = [*range(4 * 42 + 1), *range(4 * 90, 4 * 120 + 1)]
+    path = written(tmp_path, [("a", MIDNIGHT_S + 900 * quarter, 5000 + quarter) for quarter in quarters])
+    parameters = {"how": "increase", "window": "1d", "until": "2025-01-15"} | since
+    result = run_local(ready_made("resample", parameters), [path])
+    expected = [(96, coverage) for coverage in (1, 0.75, 0, 0.25, 1)]
+    assert [(row["value"], row["coverage"]) for _, row in result.rows()] == expected[2 if since else 0 :]
+    assert [found.code for found in task_diagnostics(result)] == ["partly-covered"] * 2
+
+
+@pytest.mark.sweep(4)
+def test_the_increases_add_up_to_the_last_count_minus_the_first(seed, tmp_path):
+    rng = Random(seed)
+    readings = []
+    for device in "abcdefgh":
+        time_s, count = MIDNIGHT_S + 70 * 24 * HOUR_S, 1000  # the clocks change ten days later
+        for _ in range(20):
+            readings.append((device, time_s, count))
+            time_s += rng.choice([1, 23, 24, 25, 47, 170]) * HOUR_S
+            count += rng.choice([0, 1, 1, 3, 50])
+    source = ready_made("resample", {"how": "increase", "window": "1d", "timezone": "Europe/Berlin"})
+    rows = list(run_local(source, [written(tmp_path, readings)]).rows())
+    for device, _, last in readings[19::20]:
+        assert sum(row["value"] or 0 for key, row in rows if key[0] == device) == pytest.approx(last - 1000)
 
 
 @pytest.mark.parametrize(
@@ -279,19 +312,21 @@ def exact_row(changes, start_s, end_s, hold_s):
         for (before_s, before), (time_s, after) in pairwise(numbers)
     ]
     usual = [(time_s, abs(step)) for before_s, time_s, step in changed if step and time_s - before_s < 5400]
-    steps, in_outage = [], False
+    steps = []
     for before_s, time_s, step in changed:
-        if start_s < time_s <= end_s:
-            steps.append(step)
         skips_window = ceil(time_s / HOUR_S) - ceil(before_s / HOUR_S) > 1
-        if skips_window and before_s < end_s and time_s > start_s:
-            earlier = usual[:10] + [change for change in usual if change[0] <= before_s]
-            in_outage |= step > 1.5 * max((size for _, size in earlier[-10:]), default=0)
+        earlier = usual[:10] + [change for change in usual if change[0] <= before_s]
+        if skips_window and step > 1.5 * max((size for _, size in earlier[-10:]), default=0):
+            overlap_s = Fraction(min(time_s, end_s)) - Fraction(max(before_s, start_s))
+            if overlap_s > 0:
+                steps.append(step * overlap_s / (Fraction(time_s) - Fraction(before_s)))
+        elif start_s < time_s <= end_s:
+            steps.append(step)
     last_s = max(time_s for time_s, _ in changes if time_s < end_s) if covered_s else -inf
     is_counted = covered_s and (numbers[-1][0] >= end_s or last_s > start_s)
     row = {
         "n": sum(start_s <= time_s < end_s for time_s, _ in changes),
-        "use": float(sum(steps)) if (steps or is_counted) and not in_outage else None,
+        "use": float(sum(steps)) if steps or is_counted else None,
         "share": float(covered_s / HOUR_S),
     }
     if not covered_s:
