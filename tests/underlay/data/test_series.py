@@ -200,6 +200,11 @@ def test_series_that_alternate_without_sharing_an_instant_are_noticed(tmp_path, 
     assert "jump" not in notes(tmp_path, csv("time,quelle,temperature", smooth))
 
 
+def test_labels_that_follow_each_other_name_no_series(tmp_path):
+    rows = [(T + 60 * n, f"stage{n // 10}", 100 * (n // 10) + n % 10) for n in range(60)]
+    assert "jump" not in notes(tmp_path, csv("time,phase,temperature", rows))
+
+
 @pytest.mark.parametrize(
     ("text", "code", "note"),
     [

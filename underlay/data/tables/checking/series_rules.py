@@ -393,10 +393,12 @@ def _alternating(layout: Layout, rows: Rows) -> Iterator[Diagnostic]:
     for at in islice(filter(sample.is_label, without_fractions), _CANDIDATES_MAX):
         if _STATE.search(layout.names[at]) and all(map(_STATE_CELL.fullmatch, sample.column(at).values)):
             continue
-        if at in values:
-            change_count = sum(before[at] != after[at] for _, before, after in sample.successive())
-            if change_count < _STEPS_MIN:
-                continue  # a state that lasts, such as occupancy
+        change_count = sum(before[at] != after[at] for _, before, after in sample.successive())
+        if at in values and change_count < _STEPS_MIN:
+            continue  # a state that lasts, such as occupancy
+        new_labels = sample.distinct(*sample.known, at) - sample.distinct(*sample.known)
+        if change_count - new_labels <= new_labels / 2:
+            continue  # its labels hardly ever return, like those of months
         others = [other for other in values if other != at]
         jumping = [other for other in others[:_VALUES_MAX] if _smooths(sample, at, other)]
         # A label that moves all examined columns concerns every job. Otherwise it concerns only the jobs
