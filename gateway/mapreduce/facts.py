@@ -29,6 +29,7 @@ from collections.abc import Iterable
 import msgspec
 
 from gateway.mapreduce.data.counters import sum_counters
+from gateway.mapreduce.inputs.levels import LEVELS, level_sum_error
 from gateway.mapreduce.inputs.units import Targets, UnitReport
 from underlay.diagnostics import Diagnostic
 
@@ -63,6 +64,8 @@ class Facts(msgspec.Struct, frozen=True, omit_defaults=True):
     """The job's columns that an imported table has, even if all their cells are empty."""
     added_levels: tuple[str, ...] = ()
     """The observation levels of the rows that the job may have added up (`levels`)."""
+    level_sum_by: str | None = None
+    """Set if the job sums such rows: the `by` that separates the levels, or "" if it has no such setting."""
     format_warnings: dict[str, Diagnostic] = {}
     """By code, one example of what the input's format says against the result."""
     incidents: dict[str, Tally] = {}
@@ -82,6 +85,7 @@ class Facts(msgspec.Struct, frozen=True, omit_defaults=True):
         for part in parts:
             for what, tally in part.incidents.items():
                 incidents[what] = incidents.get(what, Tally()) + tally
+        level_sums_by = (part.level_sum_by for part in parts if part.level_sum_by is not None)
         return cls(
             rows_without_time=sum(part.rows_without_time for part in parts),
             bad_rows=sum(part.bad_rows for part in parts),
@@ -92,9 +96,17 @@ class Facts(msgspec.Struct, frozen=True, omit_defaults=True):
             misuses=sum_counters(*(part.misuses for part in parts)),
             slow_reads=sum_counters(*(part.slow_reads for part in parts)),
             added_levels=tuple(sorted({level for part in parts for level in part.added_levels})),
+            level_sum_by=next(level_sums_by, None),
             format_warnings=dict(item for part in parts for item in part.format_warnings.items()),
             headings=tuple(sorted({heading for part in parts for heading in part.headings})),
         )
+
+    def check(self, job_name: str) -> None:
+        """Raise BadFile if these facts of all map tasks allow no valid result."""
+        if self.units:
+            self.units.check(f"job {job_name}")
+        if self.added_levels == LEVELS and self.level_sum_by is not None:
+            raise level_sum_error(self.level_sum_by)
 
     def abridged(self) -> Facts:
         """Shortened to fit in a job's status message."""
@@ -111,7 +123,8 @@ class Facts(msgspec.Struct, frozen=True, omit_defaults=True):
 def unit_targets(job_name: str, of_maps: Iterable[Facts | None]) -> Targets:
     """Decide the units from the facts of all map tasks. Raises BadFile if they allow no valid result."""
     of_maps = list(of_maps)
-    report = Facts.merged(of_maps).units or UnitReport()
+    facts = Facts.merged(of_maps)
+    report = facts.units or UnitReport()
     # `uses` holds what the watched tasks have reported, and is incomplete while any is still to be watched.
     # So first ask whether a task must run again regardless of it. For the same reason, a clash of units is
     # an error only when no task must run again.
@@ -119,7 +132,7 @@ def unit_targets(job_name: str, of_maps: Iterable[Facts | None]) -> Targets:
     for targets in (report_without_uses.targets(), report.targets()):
         if any(must_repeat(of_map, targets) for of_map in of_maps):
             return targets
-    report.check(f"job {job_name}")
+    facts.check(job_name)
     return targets
 
 

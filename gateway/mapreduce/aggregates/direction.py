@@ -67,6 +67,22 @@ class MeanDirection(Aggregate[_Components, Number | str, "float | None"]):
         return _MEAN.unpack(east), _MEAN.unpack(north), _MEAN.unpack(plain)
 
 
+def has_radians(state: _Components) -> bool:
+    """Whether the mean of this state is in radians."""
+    return state[2].count > 0
+
+
+def direction_between(left: float, right: float, share: float, *, in_radians: bool) -> float:
+    """The direction at `share` of the shorter arc. It is negative only if one of the ends is."""
+    circle = tau if in_radians else 360
+    half = circle / 2
+    if abs(right - left) < half:
+        return left + (right - left) * share
+    turn = (right - left + half) % circle - half
+    lowest = -half if min(left, right) < 0 else 0
+    return (left + turn * share - lowest) % circle + lowest
+
+
 class MeanOfRadians(MeanDirection):
     """Takes each value with whether it is in radians. Their mean is in radians too.
 

@@ -18,14 +18,14 @@ from gateway.mapreduce.compute.files import blocks_of, records_of_file
 from gateway.mapreduce.compute.scratch import Scratch
 from gateway.mapreduce.data.records import Record
 from gateway.mapreduce.facts import Facts
-from gateway.mapreduce.inputs.levels import LEVELS, level_column
+from gateway.mapreduce.inputs.levels import LEVEL_COLUMN, LEVELS, level_column
 from gateway.mapreduce.inputs.split_file import observations_in
 from gateway.mapreduce.inputs.splits import FileSplit
 from gateway.mapreduce.inputs.stored.lookups import Lookups
 from gateway.mapreduce.inputs.stored.stored_view import StoredView
-from gateway.mapreduce.model.directions import about_degrees, about_radians
+from gateway.mapreduce.model.directions import about_degrees
 from gateway.mapreduce.model.interval_ends import follows_input, mixed_error
-from gateway.mapreduce.model.job import Job
+from gateway.mapreduce.model.job import Job, JobSource
 from gateway.mapreduce.model.operators import Grouping
 from gateway.storage.import_records.tables import REMAINDER_KIND
 from underlay.data.rules import YEAR_GUESSED
@@ -41,10 +41,16 @@ _INTERVAL_NOTE = rules.INTERVALS_APPLIED(
 
 
 def with_format_facts(
-    facts: Facts, split: FileSplit | str, job: Job, wanted: Wanted, view: StoredView, scratch: Scratch
+    facts: Facts,
+    split: FileSplit | str,
+    source: JobSource,
+    job: Job,
+    wanted: Wanted,
+    view: StoredView,
+    scratch: Scratch,
 ) -> Facts:
     """Add the warnings and observation levels of some files, or of a scratch file of stored readings."""
-    warnings = [*about_degrees(job, facts.units), *about_radians(job)]
+    warnings = list(about_degrees(job, facts.units))
     if follows_input(job):
         warnings.append(_INTERVAL_NOTE)
     if isinstance(split, str):
@@ -57,6 +63,8 @@ def with_format_facts(
         levels = _levels_in_files(split, job, wanted)
     if _may_add_up_levels(job, wanted):  # only then is the split read again
         facts = replace(facts, added_levels=tuple(sorted(set(LEVELS).intersection(levels))))
+        if facts.added_levels:
+            facts = replace(facts, level_sum_by=_level_sum_by(source, job))
     return replace(facts, format_warnings={warning.code: warning for warning in warnings})
 
 
@@ -75,6 +83,15 @@ def _may_add_up_levels(job: Job, wanted: Wanted) -> bool:
     if not isinstance(job.operator, Grouping) or level_column([*wanted.columns, *wanted.words]):
         return False
     return any(isinstance(column.aggregate, Count | Sum) for column in job.operator.columns)
+
+
+def _level_sum_by(source: JobSource, job: Job) -> str | None:
+    assert isinstance(job.operator, Grouping)
+    if not any(isinstance(column.aggregate, Sum) for column in job.operator.columns):
+        return None
+    if source.name != "count":
+        return ""
+    return f"{source.parameters.get('by', 'device')},{LEVEL_COLUMN}".removeprefix(",")
 
 
 def _levels_in_files(split: FileSplit, job: Job, wanted: Wanted) -> Iterator[str]:

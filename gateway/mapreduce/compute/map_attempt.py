@@ -367,7 +367,9 @@ class MapAttempt:
             bad_rows=self._left_out.bad_rows,
             lines=self._lines,
         )
-        return with_format_facts(facts, split, self._job, self._wanted, self._view, self._scratch)
+        return with_format_facts(
+            facts, split, self._order.job, self._job, self._wanted, self._view, self._scratch
+        )
 
     def _take_all(self, records: Iterator[AnyRecord], collector: Collector, counters: Counters) -> None:
         # The loop runs for every record, so attributes are looked up before it.

@@ -119,9 +119,8 @@ class JobApiClient:
             if state.state == "done":
                 return state
             if state.state in ("failed", "cancelled"):
-                units = state.facts.units
-                if units and units.refused and state.cause == "bad-file":
-                    units.check(f"job {state.name}")  # the same error, with its choices
+                if state.cause == "bad-file":
+                    state.facts.check(state.name)  # the same error, with its choices
                 error_type = ERROR_BY_CAUSE[state.cause]
                 raise error_type(state.problem or f"job {state.name} ({state.id}) was cancelled")
             waited_s = last_reply_s - began_s

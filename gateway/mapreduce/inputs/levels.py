@@ -9,7 +9,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from gateway import rules
+from gateway.mapreduce.inputs.splits import AmbiguousFile, BadFile
 from underlay.data.meaning import key_of
+from underlay.data.tables.ambiguity import Choice
 
 LEVEL_COLUMN = "observationLevel"
 LEVELS = ("event", "media")
@@ -18,6 +20,15 @@ LEVELS_WARNING = rules.MIXED_LEVELS(
     f"{LEVELS_PROBLEM}, so a total of both has an animal more than once",
     f"Group or filter by {LEVEL_COLUMN}.",
 )
+
+
+def level_sum_error(by: str) -> BadFile:
+    """The error for a job that sums both levels. `by` is `Facts.level_sum_by`."""
+    problem = f"{LEVELS_PROBLEM}, so a sum of both is too high"
+    if by:
+        return AmbiguousFile(problem, [Choice("a sum for each level", parameters={"by": by})])
+    example = f"job run count --set sum=count --set by={LEVEL_COLUMN}"
+    return BadFile(problem, hint=f"group or filter by {LEVEL_COLUMN}, as in `{example}`")
 
 
 def level_column(names: Iterable[str]) -> str:

@@ -115,12 +115,6 @@ def expects_radians(job: Job) -> bool:
     return any(isinstance(column.aggregate, MeanOfRadians) for column in columns)
 
 
-def about_radians(job: Job) -> Iterator[Diagnostic]:
-    if expects_radians(job) and job.filling and job.filling.method == "linear":
-        problem = "directions in radians are interpolated as plain numbers, also across north"
-        yield rules.SUSPECT_SERIES(problem, "Convert them to degrees.")
-
-
 def _has_plain_statistics(job: Job) -> bool:
     operator = job.operator
     return isinstance(operator, Grouping) and any(column.skips_directions for column in operator.columns)

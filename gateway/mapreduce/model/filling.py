@@ -14,6 +14,7 @@ from operator import itemgetter
 from typing import Any, NamedTuple
 from zlib import crc32
 
+from gateway.mapreduce.aggregates.direction import direction_between
 from gateway.mapreduce.aggregates.increase import Increase
 from gateway.mapreduce.aggregates.time_weighted import (
     Coverage,
@@ -27,7 +28,14 @@ from gateway.mapreduce.aggregates.windows import EARLIER, LATER, Windows
 from gateway.mapreduce.data import keys
 from gateway.mapreduce.data.sorted_runs import Pair
 from gateway.mapreduce.facts import Tally
-from gateway.mapreduce.model.operators import LAST_READINGS, SPREAD, BadValue, pack_value, unpack_value
+from gateway.mapreduce.model.operators import (
+    IN_RADIANS,
+    LAST_READINGS,
+    SPREAD,
+    BadValue,
+    pack_value,
+    unpack_value,
+)
 
 METHODS = ("empty", "previous", "last", "linear")
 GAP_WINDOWS_MAX = 1_000_000
@@ -71,7 +79,7 @@ class Filling:
     Args:
         counts: the columns that are 0 in an added row, whatever the method.
         time_weighted: the columns in which the latest value holds, whatever the method.
-        directions: the columns in degrees, which `linear` fills along the shorter arc.
+        directions: the columns of angles, which `linear` fills along the shorter arc.
     """
 
     windows: Windows
@@ -133,10 +141,11 @@ class Filling:
                 yield _Window(start, row, continues=False)
                 return
             last_readings = row.pop(LAST_READINGS, {})
+            units = {IN_RADIANS: row.pop(IN_RADIANS)} if IN_RADIANS in row else {}
             if start != EARLIER:
-                for added in self._gap(series, before, (start, row), watermark_s):
+                for added in self._gap(series, before, (start, row | units), watermark_s):
                     yield _Window(*added, continues=True)
-                before = start, row | last_readings
+                before = start, row | last_readings | units
             end_s = self._end_s(row)
             continues = bool(next_row)
             yield _Window(start, row, continues)
@@ -239,12 +248,10 @@ class Filling:
             if left and right:
                 share = (start - left_s) / (right_s - left_s)
             row = _filled(method, left, right, share) | unfilled
+            row.pop(IN_RADIANS, None)
             for name in self.directions:
                 if method == "linear" and left and right and row[name] is not None:
-                    turn = (right[name] - left[name] + 180) % 360 - 180
-                    row[name] = left[name] + turn * share
-                    if abs(right[name] - left[name]) >= 180:  # the turn may cross north
-                        row[name] %= 360
+                    row[name] = _filled_direction(name, left, right, share)
             yield start, row
             start = windows.next_start(start)
 
@@ -259,6 +266,14 @@ def _united(*spreads: Row | None) -> Row:
     ends = [spread.get(end) for spread in spreads if spread for end in ("min", "max")]
     known = [end for end in ends if end is not None]
     return {"min": min(known, default=None), "max": max(known, default=None)}
+
+
+def _filled_direction(name: str, left: Row, right: Row, share: float) -> float | None:
+    """Interpolate a column of directions. None if the rows have different units."""
+    in_radians = name in left.get(IN_RADIANS, ())
+    if in_radians != (name in right.get(IN_RADIANS, ())):
+        return None
+    return direction_between(left[name], right[name], share, in_radians=in_radians)
 
 
 def _filled(method: str | float, left: Any, right: Any, share: float) -> Any:

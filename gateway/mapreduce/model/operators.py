@@ -20,7 +20,7 @@ from typing import Any, Protocol
 import msgspec
 
 from gateway.mapreduce.aggregates import Aggregate, Last, Mean, MinMax, is_built_in, takes_numbers
-from gateway.mapreduce.aggregates.direction import MeanOfRadians, may_name_direction
+from gateway.mapreduce.aggregates.direction import MeanOfRadians, has_radians, may_name_direction
 from gateway.mapreduce.aggregates.exact import Exact
 from gateway.mapreduce.aggregates.ordered import OrderedAggregate, SortedPoints
 from gateway.mapreduce.aggregates.quantile_sketch import QuantileSketch
@@ -50,6 +50,8 @@ VALUE_OVERHEAD_BYTES = 88
 """Approximate memory overhead per packed value in a list."""
 PAIR_BYTES = 120
 """Approximate memory overhead per pair."""
+IN_RADIANS = "\0radians"
+"""A cell with the names of the columns whose mean is in radians. `Filling` removes it."""
 SPREAD = "\0spread"
 """A cell with the `min` and `max` of the readings behind a possible direction. `directions` removes it."""
 LAST_READINGS = "\0last"
@@ -331,6 +333,8 @@ class Column:
     """Whether this is a ready-made job's plain mean or percentile, which gets a warning for a direction."""
     assumes_degrees: bool = False
     """Whether this is a ready-made job's mean that is circular only because of the selected name."""
+    marks_radians: bool = False
+    """Whether such a mean is interpolated, so that `Filling` must know its unit."""
 
     @property
     def takes_kinds(self) -> bool:
@@ -476,6 +480,8 @@ class Grouping:
                 row[column.name] = carrier.summarize(states[at])
             else:
                 row[column.name] = column.aggregate.finish(states[at])
+            if column.marks_radians and has_radians(states[at]):
+                row.setdefault(IN_RADIANS, []).append(column.name)
         if self.skips_directions and may_name_direction(key):
             row[SPREAD] = self._extremes(states)
         if self._last_indexes:

@@ -311,7 +311,12 @@ class Observations:
         quantity = self._quantity or ""
         if type(definition) is Mean and is_direction(quantity) and not names_radians(quantity):
             return Column(
-                name, MeanDirection(), value, carries_last=self._fill == "last", assumes_degrees=True
+                name,
+                MeanDirection(),
+                value,
+                carries_last=self._fill == "last",
+                assumes_degrees=True,
+                marks_radians=self._fill == "linear",
             )
         skips_directions = self._quantity is not None and isinstance(
             definition, Mean | TimeWeightedMean | Quantile

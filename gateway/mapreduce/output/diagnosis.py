@@ -30,7 +30,6 @@ from gateway.mapreduce.model.joining import NearestJoin
 from gateway.mapreduce.model.operators import Field, Grouping
 from gateway.mapreduce.model.query import SEQUENCE
 from gateway.mapreduce.output.input_rules import check_input
-from gateway.mapreduce.output.level_sums import check_level_sums
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
 from gateway.mapreduce.output.unknown_names import Series, check_value, listed_names
@@ -83,7 +82,6 @@ def diagnose(
     In hints, `set_prefix` comes between `--set` and the name of a parameter.
     Raises InputError if the job uses a column that the input lacks, or if its files mix two series.
     """
-    check_level_sums(source, result.facts)
     plan = plan_inputs(inputs, expected_input(source))
     tables = plan.tables
     from_sample = list(_about_tables(source, tables))

@@ -93,7 +93,29 @@ def test_hourly_takes_the_circular_mean_of_radians(tmp_path, monkeypatch, route,
     else:
         result = run_local(source, [Path(name)])
     assert [(row["n"], row["mean"]) for _, row in result.rows()] == [(3, -2), (0, -0.5), (1, 1)]
-    assert [warning.code for warning in task_diagnostics(result)] == ["suspect-series"]
+    assert not list(task_diagnostics(result))
+
+
+@pytest.mark.parametrize("name", ["hourly", "resample"])
+@pytest.mark.parametrize(
+    ("unit", "angles"),
+    [
+        ("rad", [6, 6.2, 6.4 - 2 * pi, 6.6 - 2 * pi]),
+        ("rad", [0.3, 0.1, 2 * pi - 0.1, 2 * pi - 0.3]),
+        ("rad", [2.8, 3, 3.2 - 2 * pi, 3.4 - 2 * pi]),
+        ("rad", [1, 2, 3, 4]),
+        ("deg", [6, 4.1, 2.2, 0.3]),
+        ("deg", [340, 355, 10, 25]),
+    ],
+)
+def test_linear_filling_takes_the_shorter_arc(tmp_path, name, unit, angles):
+    path = tmp_path / "vane.csv"
+    rows = f"2025-05-01T10:00Z,{angles[0]:.9f},1\n2025-05-01T13:00Z,{angles[-1]:.9f},1\n"
+    path.write_text(f"time,Wind Direction ({unit}),speed\n{rows}")
+    source = ready_made(name, {"kind": "wind_direction", "window": "1h", "fill": "linear"})
+    found = [row for _, row in run_local(source, [path]).rows()]
+    assert [row.get("mean", row.get("value")) for row in found] == pytest.approx(angles)
+    assert all(column.isidentifier() for row in found for column in row)
 
 
 @pytest.mark.parametrize("by", ["device", "device,site"])
