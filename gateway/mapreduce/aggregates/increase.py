@@ -165,7 +165,7 @@ class _HeldCounter(HeldValue):
             return None
         if covered and self._read_s > period.start_s:
             self.coverage = min(period.share(covered), 1 - outage_s / period.window_s)
-        if rise and 0 < rise <= 2 * earlier_rise:
+        if rise and earlier_rise and 0 < rise <= 2 * earlier_rise:
             self.coverage = min(self.coverage, max(0.0, float(1 - earlier_rise / rise)))
         return rounded(rise or _NOTHING)
 
@@ -189,7 +189,10 @@ class _HeldCounter(HeldValue):
             outage_s += period.end_s - max(self._read_s, period.start_s)
         elif steps is None:
             return None, earlier_rise, outage_s
-        return Fraction(steps or 0) + self._spread - spread, earlier_rise, outage_s
+        rise = Fraction(steps or 0)
+        if spread or self._spread:  # rare, and fractions are slow
+            rise += self._spread - spread
+        return rise, earlier_rise, outage_s
 
     def _rise_before(self, time_s: float) -> Fraction:
         """The part of the next step that lies before a time, if the counter rose evenly."""
