@@ -27,6 +27,7 @@ from topologies.formats import (
     percent,
     plain,
     seconds,
+    significant,
 )
 from underlay.wording import size
 
@@ -58,6 +59,7 @@ BIT_RATE = Unit("kbit/s", bit_rate)
 DOLLARS = Unit("US dollars", dollars)
 COUNT = Unit("count", count)
 NUMBER = Unit("number", plain)
+OWN = Unit("as the program printed it", significant)
 NOTE = Unit("")
 """Describes the run and measures nothing, so `[expect]` does not accept it."""
 
@@ -606,10 +608,40 @@ COLUMNS: dict[str, Figure] = {
 COLUMNS = {name: COLUMNS[name] for name in _RELEASED_ORDER.split()} | COLUMNS
 
 
-def named(name: str) -> Figure | None:
-    """The definition of a column, such as `latency_p50_s` or `delivery_ratio_of_photograph`."""
+STATISTICS: dict[str, tuple[Unit, Better, str]] = {
+    "count": (COUNT, None, "samples"),
+    "mean": (OWN, None, "mean"),
+    "median": (OWN, None, "median"),
+    "p99": (OWN, None, "p99"),
+    "gap_max_s": (SECONDS, "less", "longest gap"),
+}
+"""What is computed for each figure of a user's program: its unit, direction and label."""
+
+
+def own_columns(own: Iterable[str]) -> dict[str, Figure]:
+    """The columns of these figures of a user's programs. A name that ends in `_of_` takes a device.
+
+    >>> list(own_columns(["rtt_ms"]))[::5]
+    ['rtt_ms_count', 'rtt_ms_count_of_']
+    """
+    columns = {}
+    for figure in own:
+        for suffix, step, where in (("", "", ""), ("_of_", "by_device.*.", " on {kind}")):
+            for statistic, (unit, better, label) in STATISTICS.items():
+                name = f"{figure}_{statistic}{suffix}"
+                path = f"own_figures.{figure}.{step}statistics.{statistic}"
+                columns[name] = Figure(path, unit, better, f"{figure}{where}, {label}", name=name)
+    return columns
+
+
+def named(name: str, own: Iterable[str] = ()) -> Figure | None:
+    """The definition of a column, such as `latency_p50_s` or `delivery_ratio_of_photograph`.
+
+    `own` names the figures of the user's programs.
+    """
     stem, of, _ = name.partition("_of_")
-    return COLUMNS.get(name) or COLUMNS.get(stem + of)
+    columns = COLUMNS | own_columns(own) if own else COLUMNS
+    return columns.get(name) or columns.get(stem + of)
 
 
 def row_of(summary: object) -> dict[str, Any]:
@@ -619,7 +651,7 @@ def row_of(summary: object) -> dict[str, Any]:
     if Kill.survivors_sets.of(summary) is None:
         absent = {figure.name for figure in Kill.figures}
     row: dict[str, Any] = {}
-    for name, figure in COLUMNS.items():
+    for name, figure in (COLUMNS | own_columns(follow("own_figures", summary))).items():
         if name in absent:
             continue
         columns = figure.for_kinds([summary]) if figure.by_kind else [figure]

@@ -203,6 +203,15 @@ def plain(value: float) -> str:
     return f"{value:.2f}" if abs(value) < 10 else f"{value:.1f}"
 
 
+def significant(value: float) -> str:
+    """Format a number of any size, with at least three significant digits.
+
+    >>> significant(0.012345), significant(41.26), significant(1923.4)
+    ('0.0123', '41.3', '1,923')
+    """
+    return f"{value:,.0f}" if abs(value) >= 100 else f"{value:.3g}"
+
+
 def count(value: float) -> str:
     """Format a count or a mean of counts."""
     return f"{value:.0f}" if value == int(value) else f"{value:.1f}"

@@ -12,6 +12,7 @@ import msgspec
 
 from topologies.cards import Cards
 from topologies.rules import runs as rules
+from topologies.samples import SampleSource
 from topologies.workload import Rate, SensorWork, Transfer, Workload
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError, unknown
@@ -270,6 +271,13 @@ class Manifest(msgspec.Struct, frozen=True):
     """The spec's `name`, or else that of its file. Empty in older manifests, so read `heading`."""
     cards: Cards | None = None
     """What each group of equal devices is taken to be. None in older manifests."""
+    sample_sources: tuple[SampleSource, ...] = ()
+    """The patterns of the programs' figures. Empty in a simulation, which runs no programs."""
+
+    @property
+    def own_figures(self) -> tuple[str, ...]:
+        """The names of the programs' figures."""
+        return tuple(dict.fromkeys(source.figure for source in self.sample_sources))
 
     @property
     def heading(self) -> str:

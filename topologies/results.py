@@ -23,6 +23,7 @@ from topologies.reporting.robustness import Robustness, read_robustness
 from topologies.reporting.shown_runs import ShownRun, shown_runs
 from topologies.reporting.tuning import FOLDER as TUNED_FOLDER
 from topologies.reporting.tuning import Tuning, read_tuning
+from topologies.samples import read_samples
 from topologies.study_folders import refuse_study
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
@@ -122,6 +123,10 @@ class Run(Displayed):
         from topologies.explaining.readings import reading_rows  # imports the sensors
 
         return reading_rows(self.folder)
+
+    def samples(self) -> list[Row]:
+        """What the programs' figures matched, with `time_s`, `device`, `program`, `figure` and `value`."""
+        return [sample._asdict() for sample in read_samples(self.manifest.sample_sources, self.folder)]
 
     def trace(self) -> Iterator[Record]:
         """Every record, in order of time."""

@@ -37,6 +37,7 @@ from topologies.metrics.network.flows import Flows, flow_results
 from topologies.metrics.network.roaming import Roaming
 from topologies.metrics.network.traffic import LinkTraffic, Load, Traffic, link_traffic, load, traffic
 from topologies.metrics.power.energy import EnergyUse, energy_use
+from topologies.metrics.program_figures import ProgramFigure, doubts, program_figures
 from topologies.metrics.records.access import DeviceAccess, most_collisions_first
 from topologies.metrics.records.job_traffic import JobTraffic
 from topologies.metrics.records.reception import GatewayReception
@@ -175,6 +176,8 @@ class Summary(msgspec.Struct, frozen=True, kw_only=True):
     """The counted observations that a protocol finished before they reached the sink, if they ever did."""
     missed_by_sleepers: int = 0
     """The messages of a user's protocol that never arrived because their addressee slept."""
+    own_figures: dict[str, ProgramFigure] = {}
+    """What the user's programs printed, by the name of the figure."""
 
     @property
     def finished_ratio(self) -> float | None:
@@ -353,8 +356,10 @@ def summary_of(trace: TraceData) -> Summary:
     flows = flow_results(trace)
     viewers = viewing(trace)
     ongoing_since_s, ongoing_fates = ongoing(outages, stop_s, analysis.accounts.between)
+    own_figures = program_figures(trace, outages)
     in_trace = [
         *trace.programs.diagnostics(),
+        *doubts(trace, own_figures),
         *incidents.skipped_faults(trace),
         *incidents.unstarted_groups(trace, in_storage),
         *analysis.accounts.resources.backlog_diagnostics(),
@@ -427,6 +432,7 @@ def summary_of(trace: TraceData) -> Summary:
         routes_pending_until_s=pending_until_s(analysis),
         ongoing_since_s=ongoing_since_s,
         ongoing=ongoing_fates,
+        own_figures=own_figures,
     )
     if use.clients and not manifest.has_sensors:
         leaderless = within(analysis.stalls.leaderless, manifest.warmup_s, manifest.stop_s)
@@ -435,7 +441,7 @@ def summary_of(trace: TraceData) -> Summary:
     if expected and manifest.has_own_protocol and summary.finished:
         # Otherwise a protocol could meet every limit by finishing each observation at once.
         expected = {**expected, "finished_ratio": expected.get("finished_ratio", 0)}
-    summary = replace(summary, expectations=expectations(expected, summary.row))
+    summary = replace(summary, expectations=expectations(expected, summary.row, own_figures))
     return _diagnosed(summary, manifest, in_trace)
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import platform
+from collections.abc import Iterator
 from contextlib import suppress
 from functools import cache
 from importlib import metadata
@@ -15,7 +16,10 @@ from topologies.planning.experiment import Experiment
 from topologies.planning.load.periods import daylight_sources, periods_s, rare_events
 from topologies.planning.load.workloads import workloads
 from topologies.planning.run_schedule import schedule_of
+from topologies.samples import SampleSource, write_samples
 from underlay.paths.tcp import TcpTuning
+from underlay.plan import Plan
+from underlay.run_files import program_logs
 
 _VERSIONED = ("birdhouse", "mininet", "paho-mqtt", "aiocoap", "msgspec", "networkx")
 
@@ -28,6 +32,8 @@ def finish_run(experiment: Experiment, manifest: Manifest, folder: Path) -> None
 
         audit(experiment.protocol, folder / "trace.jsonl", payload_hint(experiment.sources))
     schedule_of(experiment).write(folder)
+    if manifest.sample_sources:
+        write_samples(manifest.sample_sources, folder, manifest.duration_s)
     manifest.write(folder)  # last, because it marks the run as finished
 
 
@@ -71,6 +77,15 @@ def manifest_of(experiment: Experiment, chosen: FabricChoice, validity: Emulatio
         former_profile_loss={},
         cards=cards_of(experiment),
     )
+
+
+def sample_sources(experiment: Experiment, plan: Plan) -> Iterator[SampleSource]:
+    """The pattern of each figure, on each device that runs its program."""
+    for n, program in enumerate(experiment.spec.program):
+        for figure, pattern in program.figures.items():
+            for device in experiment.topology.devices(program.devices, f"program[{n}].devices"):
+                logs = program_logs(device, [planned.name for planned in plan.devices[device].programs])
+                yield SampleSource(figure, device, program.name, pattern, f"logs/{logs[program.name]}")
 
 
 @cache

@@ -21,7 +21,7 @@ from topologies.manifest import EmulationValidity, FabricChoice, Manifest
 from topologies.metrics import summarize
 from topologies.planning.experiment import Experiment
 from topologies.planning.plan import build_plan
-from topologies.planning.run_manifest import finish_run, manifest_of
+from topologies.planning.run_manifest import finish_run, manifest_of, sample_sources
 from topologies.planning.timing.dilation_factors import has_own_clocks, larger_factor
 from topologies.protocols.source import keep_copies
 from topologies.rules import runs as rules
@@ -204,6 +204,8 @@ def _describe_run(
     fields: dict[str, Any],
 ) -> Manifest:
     fields = {"dilation": outcome.factor, "ports": plan.ports(), **fields}
+    if chosen.fabric == "mininet":
+        fields["sample_sources"] = tuple(sample_sources(experiment, plan))
     diagnostics = [rules.EMULATOR_LIMIT(finding) for finding in outcome.validity.health.get("findings", ())]
     if outcome.validity.machine_was_late:
         from underlay.support.launcher import launcher

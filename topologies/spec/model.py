@@ -527,6 +527,11 @@ class Spec(_OptionTables, frozen=True, kw_only=True):
         return self.replay_speed
 
     @property
+    def own_figures(self) -> tuple[str, ...]:
+        """The names of the programs' figures."""
+        return tuple(dict.fromkeys(figure for program in self.program for figure in program.figures))
+
+    @property
     def is_plain(self) -> bool:
         """Whether the network has only the user's own hosts and programs."""
         return isinstance(self.network, Plain)

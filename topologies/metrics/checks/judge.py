@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from statistics import mode
 from typing import Any
 
@@ -89,10 +89,12 @@ def judge(
     )
 
 
-def expectations(table: Mapping[str, float | str], row: Mapping[str, Any]) -> tuple[Expectation, ...]:
+def expectations(
+    table: Mapping[str, float | str], row: Mapping[str, Any], own: Collection[str] = ()
+) -> tuple[Expectation, ...]:
     """Compare a row of `summary.csv` with a spec's `[expect]`."""
     results: list[Expectation] = []
-    for name, conditions in parse_expectations(table).items():
+    for name, conditions in parse_expectations(table, own).items():
         value = row.get(name)
         wanted = ", ".join(map(str, conditions))
         is_met = all(condition.holds(value) for condition in conditions)

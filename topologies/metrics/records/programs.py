@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from math import inf
+from typing import NamedTuple
 
 from topologies.metrics.records import reads
 from topologies.rules import runs as rules
@@ -13,14 +14,25 @@ from underlay.tracing.trace import Record
 from underlay.wording import counted
 
 
+class ProgramExit(NamedTuple):
+    """A program ended by itself."""
+
+    t_s: float
+    status: int
+    is_finished: bool
+    """Whether the spec allows this exit."""
+
+
 class ProgramRecords:
-    """Records unread input and ignored output.
+    """Records unread input, ignored output and exits.
 
     `unread` maps an observation's id to the period in which it waited for the source program to read it.
     """
 
     def __init__(self) -> None:
         self.unread: dict[str, Period] = {}
+        self.last_exits: dict[tuple[str, str], ProgramExit] = {}
+        """By device and program, unless the program was started again."""
         self._ignored: Counter[str] = Counter()
         self._first: dict[str, Record] = {}
 
@@ -34,6 +46,16 @@ class ProgramRecords:
             problems.append(f"{lines} ({problem}), first on {first['device']}: {first['example']!r}")
         message = "ignored output of the sink program: " + "; ".join(problems)
         return [rules.OUTPUT_IGNORED(message, magnitude=self._ignored.total())]
+
+    @reads("process-ended")
+    def _on_process_ended(self, record: Record) -> None:
+        is_finished = record.get("cause") == "finished"
+        ended = ProgramExit(record["t"], record["status"], is_finished)
+        self.last_exits[record["device"], record["program"]] = ended
+
+    @reads("process-restarted")
+    def _on_process_restarted(self, record: Record) -> None:
+        self.last_exits.pop((record["device"], record["program"]), None)
 
     @reads("input-waiting")
     def _on_input_waiting(self, record: Record) -> None:

@@ -56,6 +56,7 @@ def has_end_record(folder: Path) -> bool:
 class TraceData(DeliveryRecords, StorageRecords, TrafficRecords, FaultRecords):
     """The data extracted from a trace: the fields of its four topics, and the readers that stand alone."""
 
+    folder: Path = Path()
     custody: Custody = field(init=False)
     energy: EnergyRecords = field(init=False)
     viewers: ViewerRecords = field(init=False)
@@ -87,7 +88,7 @@ class TraceData(DeliveryRecords, StorageRecords, TrafficRecords, FaultRecords):
             from topologies.planning.run_schedule import rebuilt_schedule
 
             schedule = rebuilt_schedule(folder, manifest)
-        trace = TraceData(manifest, schedule)
+        trace = TraceData(manifest, schedule, folder=folder)
         handlers_of = handlers(
             trace,
             trace.energy,

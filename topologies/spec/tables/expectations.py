@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import operator
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from math import isfinite
 from typing import Any, NamedTuple
 
@@ -37,8 +37,10 @@ class Condition(NamedTuple):
         return f"{self.operator} {self.value}".removesuffix(".0")
 
 
-def parse_expectations(table: Mapping[str, float | str]) -> dict[str, tuple[Condition, ...]]:
-    """The conditions on each figure. Raises InputError.
+def parse_expectations(
+    table: Mapping[str, float | str], own: Collection[str] = ()
+) -> dict[str, tuple[Condition, ...]]:
+    """The conditions on each figure. `own` names those of the user's programs. Raises InputError.
 
     >>> [str(each) for each in parse_expectations({"latency_p50_s": "> 0, <= 0.5"})["latency_p50_s"]]
     ['> 0', '<= 0.5']
@@ -47,24 +49,24 @@ def parse_expectations(table: Mapping[str, float | str]) -> dict[str, tuple[Cond
     for figure, written in table.items():
         # Split only at a comma before an operator, so that "0,5" is not read as two conditions.
         parts = re.split(r",(?=\s*[<>=!])", str(written))
-        conditions[figure] = tuple(_condition(figure, part.strip()) for part in parts)
+        conditions[figure] = tuple(_condition(figure, _unit(figure, own), part.strip()) for part in parts)
     return conditions
 
 
-def _unit(name: str) -> figures.Unit:
-    figure = figures.named(name)
+def _unit(name: str, own: Collection[str]) -> figures.Unit:
+    figure = figures.named(name, own)
     if figure is None or figure.unit is figures.NOTE:
-        known = [key for key, column in figures.COLUMNS.items() if column.unit is not figures.NOTE]
+        columns = figures.own_columns(own) | figures.COLUMNS
+        known = [key for key, column in columns.items() if column.unit is not figures.NOTE]
         hint = suggestion(name, known, f"one of {', '.join(known)}")
         raise InputError("unknown figure", key=f"expect.{name}", hint=hint)
     return figure.unit
 
 
-def _condition(figure: str, text: str) -> Condition:
+def _condition(figure: str, unit: figures.Unit, text: str) -> Condition:
     def invalid(hint: str) -> InputError:
         return InputError(f"{text!r} is not a valid condition", key=f"expect.{figure}", hint=hint)
 
-    unit = _unit(figure)
     comparison = _OPERATOR.match(text)
     if comparison:
         sign = comparison.group()

@@ -8,7 +8,8 @@ from typing import Annotated
 
 import msgspec
 
-from topologies.spec.values import Globs, PositiveSeconds, Table
+from topologies import figures
+from topologies.spec.values import Globs, PositiveSeconds, Seconds, Table
 from underlay.errors import ErrorList, InputError
 from underlay.program_service import (
     PORT_MAX,
@@ -21,6 +22,8 @@ from underlay.program_service import (
 
 READY_HINT = 'write { port = 8000 }, { log = "listening" } or { command = ["redis-cli", "ping"] }'
 PORTS_HINT = 'write a list such as [8000, "9000:80", "5683/udp"], where 9000 is the port on this machine'
+PATTERN_HINT = r"put the number in parentheses, as in 'time=([\d.]+) ms'; write (?:...) for other groups"
+_FIGURE_NAME = r"[A-Za-z][A-Za-z0-9_]*"
 _NAME = r"^[A-Za-z0-9_-]+$"
 _PORT = re.compile(r"(?:(?P<local_port>\d{1,9}):)?(?P<port>\d{1,9})(?:/(?P<transport>tcp|udp))?")
 _Command = Annotated[tuple[str, ...], msgspec.Meta(min_length=1)]
@@ -53,6 +56,10 @@ class ProgramSettings(Table, frozen=True, kw_only=True):
     """Further environment variables. Their values can have the placeholders of `argv`."""
     expected_to_end: bool = False
     """Whether it may exit by itself, with any status. Otherwise that counts as a failure."""
+    figures: dict[str, str] = msgspec.field(default_factory=dict)
+    """Regular expressions with one group, by the figure's name. Each line that matches is one sample."""
+    start_s: Seconds | None = None
+    """When it starts, on the run's clock. Default: 0, or before the clock if it has `ready`."""
     ports: tuple[int | str, ...] = ()
     """Ports that `up` and `live` forward from 127.0.0.1: `8000`, `"5683/udp"`, or `"LOCAL:PORT"`."""
     ready: ReadySettings | None = None
@@ -82,12 +89,30 @@ def check_program(program: ProgramSettings, key: str) -> None:
         hint = "use letters without accents, digits, '_' or '-'"
         raise InputError(f"{program.name!r} is not a valid program name", key=f"{key}.name", hint=hint)
     published_ports(program, key)
+    for name, pattern in program.figures.items():
+        _check_figure(name, pattern, f"{key}.figures.{name}")
     ready = program.ready
     if ready is None:
         return
     checks = [check for check in (ready.port, ready.log, ready.command) if check]
     if len(checks) != 1:
         raise InputError("needs exactly one of port, log and command", key=f"{key}.ready", hint=READY_HINT)
+
+
+def _check_figure(name: str, pattern: str, key: str) -> None:
+    if not re.fullmatch(_FIGURE_NAME, name) or "_of_" in f"{name}_":
+        hint = "use letters without accents, digits and '_'; start with a letter, and avoid '_of_'"
+        raise InputError(f"{name!r} is not a valid name for a figure", key=key, hint=hint)
+    for column in figures.own_columns([name]):
+        if column in figures.COLUMNS:
+            raise InputError(f"{column} is already a built-in figure", key=key, hint="choose another name")
+    try:
+        groups = re.compile(pattern).groups
+    except (re.error, OverflowError, RecursionError) as error:
+        raise InputError(f"not a valid regular expression: {error}", key=key, hint=PATTERN_HINT) from None
+    if groups != 1:
+        problem = f"the pattern has {groups} groups, but needs exactly one"
+        raise InputError(problem, key=key, hint=PATTERN_HINT)
 
 
 def published_ports(program: ProgramSettings, key: str) -> tuple[PublishedPort, ...]:

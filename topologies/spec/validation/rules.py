@@ -45,7 +45,7 @@ def check_rules(draft: Draft) -> None:
             errors.check(rule, table, key)
     check_faults(draft)
     for figure, condition in spec.expect.items():
-        errors.check(parse_expectations, {figure: condition})
+        errors.check(parse_expectations, {figure: condition}, spec.own_figures)
     if spec.question:
         errors.check(spec.question.check, Spec.__struct_fields__)
     _check_gateways(draft)

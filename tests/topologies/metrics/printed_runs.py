@@ -1,0 +1,50 @@
+"""Runs whose programs have printed given lines, made without Mininet.
+
+The run is simulated, so its trace has real faults. The logs are then written as the emulation writes them.
+"""
+
+import json
+
+from msgspec.structs import replace
+
+import birdhouse
+from topologies.manifest import Manifest
+from topologies.metrics import summarize
+from topologies.samples import SampleSource, write_samples
+
+PATTERN = r"time=(\S+) ms"
+
+
+def pings(times_s, value=10.0):
+    return [(t_s, f"64 bytes from hub: time={value} ms") for t_s in times_s]
+
+
+def printed_run(folder, lines, *, exits=(), expect=None, **spec):
+    """`lines` has the times and texts of each device. `exits` has the time, device and status of programs."""
+    spec = {
+        "duration_s": 20,
+        "architectures": ["unconfirmed"],
+        "network": {"shape": "star", "birdhouses": 2, "relays": 0},
+        **spec,
+    }
+    birdhouse.run(spec, fabric="simulation", out=folder, report=False)
+    (folder / "logs").mkdir(exist_ok=True)
+    sources = []
+    for device, printed in lines.items():
+        log = f"logs/{device}-ping.log"
+        (folder / log).write_text("".join(f"{t_s:.3f} {text}\n" for t_s, text in printed))
+        sources.append(SampleSource("rtt_ms", device, "ping", PATTERN, log))
+    _add_exits(folder / "trace.jsonl", exits)
+    manifest = replace(Manifest.read(folder), sample_sources=tuple(sources), expect=expect or {})
+    write_samples(sources, folder, manifest.duration_s)
+    manifest.write(folder)
+    summarize(folder)
+    return birdhouse.load(folder)
+
+
+def _add_exits(trace, exits):
+    records = [json.loads(line) for line in trace.read_text().splitlines()]
+    ended = {"event": "process-ended", "program": "ping", "cause": "finished"}
+    records += [{"t": t_s, "device": device, "status": status, **ended} for t_s, device, status in exits]
+    records.sort(key=lambda record: record["t"])
+    trace.write_text("".join(json.dumps(record, separators=(",", ":")) + "\n" for record in records))
