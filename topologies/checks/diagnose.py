@@ -35,6 +35,9 @@ from underlay.diagnostics import Diagnostic, visible
 
 def diagnose(experiment: Experiment) -> tuple[Diagnostic, ...]:
     """The experiment's diagnostics, grouped, without those that the spec ignores."""
+    if experiment.spec.is_plain:
+        commands = command_diagnostics(experiment.spec, experiment.options, experiment.folder)
+        return visible((*experiment.topology.diagnostics, *commands), experiment.spec.ignore)
     specific = (
         replace(diagnostic, architectures=(experiment.name,)) for diagnostic in _of_architecture(experiment)
     )

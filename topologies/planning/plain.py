@@ -9,6 +9,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from topologies.faults.timeline import timeline
+from topologies.faults.triggers import watcher_of
 from topologies.network.plain import plain_topology
 from topologies.planning.common_nodes import spec_programs
 from topologies.planning.experiment import Experiment
@@ -21,7 +22,9 @@ PLAIN = "plain"
 """Stands in for the architecture's name."""
 
 
-def plain_experiment(spec: Spec, folder: Path, architectures: Sequence[str] = ()) -> Experiment:
+def plain_experiment(
+    spec: Spec, folder: Path, architectures: Sequence[str] = (), *, unending: bool = True, title: str = ""
+) -> Experiment:
     """Build a plain network's experiment.
 
     Raises InputError, also if the caller has asked for `architectures`.
@@ -30,7 +33,7 @@ def plain_experiment(spec: Spec, folder: Path, architectures: Sequence[str] = ()
         raise InputError("a plain network has no architecture", hint=f"leave out {architectures[0]!r}")
     spec = replace(spec, sensor=(), architectures=())
     topology = plain_topology(spec, folder)
-    faults = timeline(spec, topology, unending=True)
+    faults = timeline(spec, topology, unending=unending)
     experiment = Experiment(
         spec=spec,
         name=PLAIN,
@@ -38,7 +41,8 @@ def plain_experiment(spec: Spec, folder: Path, architectures: Sequence[str] = ()
         options=Options(),
         topology=topology,
         faults=faults,
-        unending=True,
+        unending=unending,
+        title=title,
         folder=folder.absolute(),
     )
     _check_log_names(experiment)
@@ -54,12 +58,13 @@ def plain_plan(experiment: Experiment) -> Plan:
     programs = spec_programs(experiment)
     return Plan(
         seed=experiment.spec.seed,
-        duration_s=inf,
+        duration_s=inf if experiment.unending else experiment.spec.duration_s,
         network=experiment.topology.network,
         devices={host: DevicePlan(programs=programs.get(host, ())) for host in experiment.topology.roles},
         faults=experiment.faults,
         route_convergence_s=None,
         tcp=experiment.spec.tcp.config(),
+        watcher=watcher_of(experiment),
         plain=True,
     )
 

@@ -19,6 +19,7 @@ from topologies.faults.triggers import watcher_of
 from topologies.planning.architectures import Deployment
 from topologies.planning.common_nodes import client_of, workload
 from topologies.planning.experiment import SINK, Experiment
+from topologies.planning.plain import plain_plan
 from topologies.planning.roaming import with_roaming
 from topologies.planning.sensing.sensor_faults import curves, numeric_kinds
 from topologies.planning.shared_frames import framings_of, observations_in_frames
@@ -32,6 +33,8 @@ from underlay.tracing.drop_log import FindObservations
 
 def build_plan(experiment: Experiment) -> Plan:
     spec = experiment.spec
+    if spec.is_plain:
+        return plain_plan(experiment)
     topology = experiment.topology
     module = import_module(f"topologies.planning.architectures.{experiment.architecture}")
     deployed: Deployment = module.deploy(experiment)

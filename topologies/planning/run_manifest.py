@@ -39,7 +39,7 @@ def finish_run(experiment: Experiment, manifest: Manifest, folder: Path) -> None
 
 def manifest_of(experiment: Experiment, chosen: FabricChoice, validity: EmulationValidity) -> Manifest:
     spec, topology = experiment.spec, experiment.topology
-    _, stop_s = spec.counted_s
+    warmup_s, stop_s = spec.counted_s
     expected = workloads(experiment)
     return Manifest(
         name=spec.name,
@@ -49,11 +49,11 @@ def manifest_of(experiment: Experiment, chosen: FabricChoice, validity: Emulatio
         chosen=chosen,
         verdict=validity,
         duration_s=spec.duration_s,
-        warmup_s=spec.warmup_s,
+        warmup_s=warmup_s,
         stop_s=stop_s,
         deadline_s=spec.deadline_s,
         subscribers=spec.subscribers,
-        sink=topology.sink,
+        sink="" if spec.is_plain else topology.sink,
         storage=spec.storage.kind,
         birdhouses=topology.birdhouses,
         devices=device_infos(topology.network, topology.roles, topology.labels),

@@ -75,10 +75,17 @@ def schedule_of(experiment: Experiment) -> RunSchedule:
     spec = experiment.spec
     topology = experiment.topology
     clocks = {device.name: device.clock for device in topology.network.devices}
+    faults = list(Schedule(spec, topology).planned())
+    if spec.is_plain:
+        return RunSchedule(
+            architecture=experiment.architecture,
+            route_convergence_s=None,
+            fault_tables=_fault_tables(faults),
+            spec_faults=_spec_faults(spec, faults),
+        )
     flows = flows_of(spec, topology, spec.duration_s)
     site = site_places([experiment])
     due = _due(experiment.sources, clocks)
-    faults = list(Schedule(spec, topology).planned())
     contacts = list(_contacts(experiment))
     class_a: dict[str, str] = {}
     for channel in topology.network.channels:

@@ -169,7 +169,7 @@ def record_run(
         may_repeat = repeat_late and len(budget.current.factors) > 1
         timing: dict[str, Any] = {
             "dilation": factor,
-            "warmup_s": spec.warmup_s,
+            "warmup_s": spec.counted_s[0],
             "deadline_s": spec.deadline_s,
         }
         if may_repeat:

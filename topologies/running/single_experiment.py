@@ -46,10 +46,16 @@ def single_experiment(
         seed = spec.seed
     spec = msgspec.structs.replace(spec, seed=seed, pcap=pcap or spec.pcap)
     with all_errors_of(spec, source.file):
-        if unending and spec.is_plain:
+        if spec.is_plain:
             from topologies.planning.plain import plain_experiment
 
-            return plain_experiment(spec, source.file.parent, source.architectures)
+            return plain_experiment(
+                spec,
+                source.file.parent,
+                source.architectures,
+                unending=unending,
+                title=title_of(spec, source.file),
+            )
         architectures = source.architectures or spec.architectures
         return build_experiment(spec, architectures[0], source.file.parent, title=title_of(spec, source.file))
 

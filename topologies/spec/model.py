@@ -551,7 +551,9 @@ class Spec(_OptionTables, frozen=True, kw_only=True):
 
     @property
     def counted_s(self) -> tuple[float, float]:
-        """Start and end of the measurement window."""
+        """Start and end of the measurement window. On a plain network, it is the whole run."""
+        if self.is_plain:
+            return 0.0, self.duration_s
         return self.warmup_s, self.duration_s - self.effective_cooldown_s
 
     @property

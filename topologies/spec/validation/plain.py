@@ -30,6 +30,7 @@ _SPEC_KEYS = (
         "pcap",
         "ipv6",
         "ignore",
+        "expect",
     ),
     *("network", "links", "link", "profile_loss", "tcp", "device", "program"),
     *("site", "fault", "random_fault"),
