@@ -83,7 +83,7 @@ class Checked(Displayed, msgspec.Struct, frozen=True):
     centre_deg: tuple[float, float] | None = None
     """The latitude and longitude of the site. None if the positions do not say where it is."""
     duration_s: float | None = None
-    """The length of a run. None for a plain network."""
+    """The length of a run."""
     counted_s: tuple[float, float] | None = None
     """The start and the end of its measurement window."""
     deadline_s: float | None = None
@@ -101,6 +101,8 @@ class Checked(Displayed, msgspec.Struct, frozen=True):
     A fact has a `topic`, a `text`, and a `default_key` if it is a default."""
     link_groups: tuple[LinkGroup, ...] = ()
     """All links, grouped by equal values. `forward` and `backward` have the rate, delay, loss and queue."""
+    own_figures: tuple[str, ...] = ()
+    """The names of the programs' figures."""
 
     def _view(self) -> View:
         number = sum(diagnostic.severity == "warning" for diagnostic in self.diagnostics)
@@ -154,6 +156,7 @@ def _network_rows(checked: Checked) -> dict[str, Sequence[str]]:
         "notes": texts(checked.diagnostics, "note"),
         "length": _length_lines(checked),
         "observations counted": [observations],
+        "figures": [", ".join(checked.own_figures)] if checked.own_figures else [],
         "data time": checked.sensor_data,
         "faults": _fault_lines(checked),
         "triggered faults": checked.triggers,
@@ -193,10 +196,13 @@ def _length_lines(checked: Checked) -> list[str]:
 def _plain_rows(checked: Checked) -> dict[str, Sequence[str]]:
     size = f"{counted(len(checked.hosts), 'host')}, {counted(checked.links, 'link')}"
     return {
-        "network": [f"plain, for `up` and `live`; {size}"],
+        "network": [f"plain; {size}"],
         "hosts": [_listed(list(checked.hosts))],
         "links": link_lines(checked.link_groups),
+        "length": [run_time(checked.duration_s)] if checked.duration_s else [],
+        "figures": [", ".join(checked.own_figures)] if checked.own_figures else [],
         "faults": _fault_lines(checked),
+        "triggered faults": checked.triggers,
     }
 
 

@@ -19,7 +19,6 @@ from topologies.faults.triggers import describe_triggers
 from topologies.network.motion.reach import describe_motion
 from topologies.network.topology import Topology, build_topology
 from topologies.planning.building import build_experiment
-from topologies.planning.commands import command_diagnostics
 from topologies.planning.device_cards import cards_of
 from topologies.planning.experiment import Experiment
 from topologies.planning.plan import build_plan
@@ -34,7 +33,7 @@ from topologies.spec.reader import errors_in_file, parse_spec
 from topologies.spec.shapes import Custom
 from topologies.spec.stated import DefaultArchitectures
 from topologies.spec_source import AnySpec, Architectures, SpecSource, all_errors_of, source_of, title_of
-from underlay.diagnostics import grouped, texts, visible
+from underlay.diagnostics import grouped, texts
 from underlay.errors import InputError
 from underlay.faults import TimedFault
 from underlay.support.garbage_collection import rare_collections
@@ -75,10 +74,8 @@ def check_spec(
     if output:
         check_not_an_input(Path(output), loaded, path.parent)
     if loaded.is_plain:
-        from topologies.planning.plain import plain_experiment
-
         with all_errors_of(loaded, path):
-            experiment = plain_experiment(loaded, path.parent, source.architectures)
+            experiment = build_experiment(loaded, loaded.architectures[0], path.parent)
             return _check_plain(experiment, path, draw), experiment.topology
     code = code_of(loaded)
     topology: Topology | None
@@ -99,6 +96,7 @@ def check_spec(
         duration_s=loaded.duration_s,
         counted_s=loaded.counted_s,
         deadline_s=loaded.deadline_s,
+        own_figures=loaded.own_figures,
         mininet_duration_s=_mininet_duration_s(loaded, source, settings),
     )
     return checked, topology
@@ -115,13 +113,10 @@ def _mininet_duration_s(spec: Spec, source: SpecSource, settings: Mapping[str, A
 
 
 def _check_plain(experiment: Experiment, path: Path, draw: Draw | None) -> Checked:
-    from topologies.planning.plain import plain_plan
-
     spec = experiment.spec
     topology = experiment.topology
-    allowed_factors(spec, plain_plan(experiment))
-    commands = command_diagnostics(spec, experiment.options, experiment.folder)
-    diagnostics = grouped(visible((*topology.diagnostics, *commands), spec.ignore))
+    allowed_factors(spec, build_plan(experiment))
+    diagnostics = grouped(diagnose(experiment))
     if draw is not None:
         draw(topology, title_of(spec, path))
     return Checked(
@@ -139,6 +134,11 @@ def _check_plain(experiment: Experiment, path: Path, draw: Draw | None) -> Check
         warnings=texts(diagnostics),
         diagnostics=diagnostics,
         hosts=tuple(topology.roles),
+        triggers=describe_triggers(spec),
+        duration_s=spec.duration_s,
+        counted_s=spec.counted_s,
+        mininet_duration_s=spec.duration_s,
+        own_figures=spec.own_figures,
         link_groups=link_groups(topology),
     )
 

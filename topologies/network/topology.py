@@ -111,12 +111,9 @@ class Topology(Roles, frozen=True, dict=True, kw_only=True):
 def build_topology(spec: Spec, folder: Path = Path()) -> Topology:
     """Build the spec's network. File names are relative to `folder`. Raises InputError."""
     if spec.is_plain:
-        raise InputError(
-            "a plain network of your own hosts has no sensors and no sink, so there is nothing to measure",
-            key="network",
-            hint="start it with `birdhouse up` or `birdhouse.live`; "
-            'for an experiment with your own names, use shape = "custom" and a [[sensor]]',
-        )
+        from topologies.network.plain import plain_topology  # imports this module
+
+        return plain_topology(spec, folder)
     spec = with_job_overtime(spec)  # Tracks and measured links must cover the whole run.
     topology = _build_attached(spec, folder, partial(default_attachment, spec))
     relay = doubtful_uplink(spec, topology.provenance)

@@ -23,6 +23,7 @@ from topologies.planning.commands import check_commands
 from topologies.planning.common_nodes import workload
 from topologies.planning.experiment import Experiment
 from topologies.planning.flows.placement import traffic_nodes
+from topologies.planning.plain import plain_experiment
 from topologies.planning.roaming import cells_of
 from topologies.planning.sensing.replays import load_replay
 from topologies.planning.sensing.sensor_faults import check_sensor_faults
@@ -52,6 +53,8 @@ def build_experiment(
 
     File names are relative to `folder`. Pass `topology` to reuse a network that is already built.
     """
+    if spec.is_plain:
+        return plain_experiment(spec, folder, name, topology=topology, unending=False, title=title)
     stated = spec
     spec = with_job_overtime(stated)
     topology = topology or build_topology(spec, folder)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from math import inf
 from pathlib import Path
 
@@ -11,28 +10,30 @@ from msgspec.structs import replace
 from topologies.faults.timeline import timeline
 from topologies.faults.triggers import watcher_of
 from topologies.network.plain import plain_topology
+from topologies.network.topology import Topology
 from topologies.planning.common_nodes import spec_programs
 from topologies.planning.experiment import Experiment
 from topologies.spec.architectures import Options
 from topologies.spec.model import Spec
+from topologies.spec.options import PLAIN
 from underlay.errors import InputError
 from underlay.plan import DevicePlan, Plan
 
-PLAIN = "plain"
-"""Stands in for the architecture's name."""
-
 
 def plain_experiment(
-    spec: Spec, folder: Path, architectures: Sequence[str] = (), *, unending: bool = True, title: str = ""
+    spec: Spec,
+    folder: Path,
+    name: str = PLAIN,
+    *,
+    topology: Topology | None = None,
+    unending: bool = True,
+    title: str = "",
 ) -> Experiment:
-    """Build a plain network's experiment.
-
-    Raises InputError, also if the caller has asked for `architectures`.
-    """
-    if architectures:
-        raise InputError("a plain network has no architecture", hint=f"leave out {architectures[0]!r}")
+    """Build a plain network's experiment. Raises InputError, also if `name` is that of an architecture."""
+    if name != PLAIN:
+        raise InputError("a plain network has no architecture", hint=f"leave out {name!r}")
     spec = replace(spec, sensor=(), architectures=())
-    topology = plain_topology(spec, folder)
+    topology = topology or plain_topology(spec, folder)
     faults = timeline(spec, topology, unending=unending)
     experiment = Experiment(
         spec=spec,

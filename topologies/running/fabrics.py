@@ -1,7 +1,7 @@
 """Chooses the fabric for a run and records the reason.
 
 `auto` falls back from Mininet to the simulation and says so. A fabric requested by name never falls back,
-and neither does an architecture of real programs. Without root, `auto` uses Mininet only for such programs.
+and neither does a spec that measures real programs. Without root, `auto` uses Mininet only for such a spec.
 """
 
 from __future__ import annotations
@@ -38,9 +38,14 @@ def choose_fabric(
         raise unknown("fabric", asked, get_args(Asked), "fabric")
     program = _first_with_programs(spec, architectures or spec.architectures)
     if asked == "simulation":
+        if spec.is_plain:
+            hint = "the simulation runs no programs; use --fabric mininet"
+            raise InputError("a plain network needs Mininet", key="network", hint=hint)
         if program:
             raise not_simulated(program)
         return FabricChoice("simulation", "simulation", asked, "as requested")
+    if measures_programs(spec):
+        program = program or "the spec"
     if devices > MININET_DEVICES_MAX:
         problem = f"{devices:,} devices are too many for Mininet, which supports {MININET_DEVICES_MAX:,}"
         if program:
@@ -63,6 +68,11 @@ def choose_fabric(
     if asked != "auto":
         why = f"as requested; {why}"
     return FabricChoice("mininet", enforcer, asked, why)
+
+
+def measures_programs(spec: Spec) -> bool:
+    """Whether the results come from `[[program]]` tables, which only Mininet runs."""
+    return spec.is_plain or bool(spec.own_figures)
 
 
 def may_change_length(chosen: FabricChoice, source: SpecSource) -> bool:
@@ -146,7 +156,7 @@ def _probe_mininet(spec: Spec) -> tuple[Literal["ether", "netem"], str]:
 
     shared = bool(spec.channel or spec.links.radio.shared or spec.links.backhaul.shared)
     enforcer, why = doctor.choose_enforcer(spec.fabric.enforcer, shared=shared)
-    resolved_variants = (options_of(spec, name) for name in spec.architectures)
+    resolved_variants = () if spec.is_plain else (options_of(spec, name) for name in spec.architectures)
     if any(architecture == "star" for architecture, _ in resolved_variants):
         for finding in doctor.examine():
             if finding.need == "star" and not finding.good:

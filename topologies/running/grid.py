@@ -27,6 +27,7 @@ from topologies.planning.experiment import Experiment
 from topologies.spec.model import Spec
 from topologies.spec.reader import Override, dotted, with_durations_read
 from topologies.spec.shapes import Geometric
+from topologies.spec.validation.plain import refuse_plain
 from topologies.spec_source import all_errors_of, title_of
 from underlay.errors import InputError
 
@@ -93,6 +94,8 @@ class Point:
                 signal_decides_range = self.spec.links.radio.signal and not shape.range_m
                 if not signal_decides_range:
                     shape.check_range(self.seeds)
+            if self.kill is not None:
+                refuse_plain(self.spec, "--kill")
             topology = build_topology(self.spec, self.file.parent)
             check_kill(self.kill, topology)
         return topology

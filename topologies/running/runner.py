@@ -342,7 +342,8 @@ def _model_limits(plan: Plan, chosen: FabricChoice) -> Iterator[Diagnostic]:
             "control traffic, and an observation that they still hold at the end may count as lost"
         )
     if chosen.fabric == "mininet":
-        yield rules.MODEL_LIMIT("a crash discards uncommitted writes, but not the kernel's page cache")
+        if not plan.plain:
+            yield rules.MODEL_LIMIT("a crash discards uncommitted writes, but not the kernel's page cache")
         return
     skipped = sorted({program.name for program in programs if program.model is None})
     if skipped:

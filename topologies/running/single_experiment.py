@@ -11,6 +11,7 @@ from topologies.arguments import single, whole
 from topologies.manifest import FabricChoice
 from topologies.planning.building import build_experiment
 from topologies.planning.experiment import Experiment
+from topologies.planning.plain import plain_experiment
 from topologies.running.fabrics import choose_fabric, may_change_length
 from topologies.spec_source import SpecSource, all_errors_of, title_of
 from underlay.errors import InputError
@@ -46,18 +47,11 @@ def single_experiment(
         seed = spec.seed
     spec = msgspec.structs.replace(spec, seed=seed, pcap=pcap or spec.pcap)
     with all_errors_of(spec, source.file):
+        name, *_ = source.architectures or spec.architectures
+        title = title_of(spec, source.file)
         if spec.is_plain:
-            from topologies.planning.plain import plain_experiment
-
-            return plain_experiment(
-                spec,
-                source.file.parent,
-                source.architectures,
-                unending=unending,
-                title=title_of(spec, source.file),
-            )
-        architectures = source.architectures or spec.architectures
-        return build_experiment(spec, architectures[0], source.file.parent, title=title_of(spec, source.file))
+            return plain_experiment(spec, source.file.parent, name, unending=unending, title=title)
+        return build_experiment(spec, name, source.file.parent, title=title)
 
 
 def with_other_architectures(experiment: Experiment, source: SpecSource) -> list[Experiment]:

@@ -22,6 +22,8 @@ class BuiltInVariant(msgspec.Struct, frozen=True):
     options: dict[str, Any] = {}
 
 
+PLAIN = "plain"
+"""Stands in for the architecture's name on a plain network."""
 ARCHITECTURES: dict[str, type[Options]] = {}
 """The options of each architecture. The order decides the ports, so register new ones last."""
 VARIANTS: dict[str, BuiltInVariant] = {}

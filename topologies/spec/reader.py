@@ -40,7 +40,7 @@ from topologies.spec.length.handshakes import handshakes_s
 from topologies.spec.length.outline import Outline
 from topologies.spec.limits import SPEC_BYTES_MAX
 from topologies.spec.model import Spec
-from topologies.spec.options import OFFLOAD, OffloadOptions
+from topologies.spec.options import OFFLOAD, PLAIN, OffloadOptions
 from topologies.spec.own_names import with_sensors_on_all_birdhouses
 from topologies.spec.profiles import AUTO
 from topologies.spec.retired import remove_retired
@@ -60,7 +60,7 @@ from topologies.spec.validation import hints
 from topologies.spec.validation.corrections import follow_hints
 from topologies.spec.validation.draft import Draft
 from topologies.spec.validation.keys import table_errors, value_errors
-from topologies.spec.validation.plain import with_own_names
+from topologies.spec.validation.plain import with_own_names, with_plain_length
 from topologies.spec.validation.rules import (
     check_rules,
     check_times,
@@ -71,6 +71,7 @@ from underlay.diagnostics import report
 from underlay.durations import with_numbers
 from underlay.errors import ErrorList, InputError
 from underlay.support.text import decode
+from underlay.wording import abridged_list
 
 _Options = TypeVar("_Options", bound=msgspec.Struct)
 Override = tuple[str, Any]
@@ -189,12 +190,16 @@ def parse_spec(
         if draft.written("architectures") is None and not architectures:
             chosen = DefaultArchitectures(draft.spec.architectures)
             draft.spec = msgspec.structs.replace(draft.spec, architectures=chosen)
-        if not unending:
+        if not unending and not draft.spec.is_plain:
             _extend_warmup_for_tls(draft, folder)
 
         # 5. Choose the length, and fit the default deadline and warm-up into it. Only then can times be
-        # checked. A network that stays up has no length, and neither has a plain one.
-        if not unending and not draft.spec.is_plain:
+        # checked. A network that stays up has no length.
+        if not unending and draft.spec.is_plain:
+            if draft.has_default_length and not draft.errors:
+                draft.spec = with_plain_length(draft.spec)
+            check_times(draft)
+        elif not unending:
             if draft.has_default_length and not draft.errors:
                 draft.spec = _with_default_length(draft.spec, folder, fabric, architectures)
             draft.spec = with_fitted_defaults(draft.spec, draft.raw)
@@ -208,6 +213,8 @@ def parse_spec(
 
         # 7. Fill in the remaining defaults. The replay speed depends on the length from step 5.
         spec = _with_placement_seed(draft.spec, written.get("seed", Spec().seed))
+        if spec.is_plain:
+            return msgspec.structs.replace(spec, sensor=(), architectures=(PLAIN,))
         if draft.written("replay_speed") is None and not is_time_lapse(spec, unending=unending):
             spec = msgspec.structs.replace(spec, replay_speed=1.0)
         return spec
@@ -225,7 +232,7 @@ def _resolve_network_and_sensors(draft: Draft) -> None:
 
 def _choose_architectures(draft: Draft, origin: Origin | None, folder: Path) -> None:
     """Choose the architectures that suit the links, if a valid spec names none."""
-    if draft.written("architectures") is not None or draft.errors:
+    if draft.written("architectures") is not None or draft.errors or draft.spec.is_plain:
         return
     if origin and origin.model <= 10:
         draft.spec = with_former_architectures(draft.spec, origin.model)
@@ -400,7 +407,8 @@ def _with_placement_seed(spec: Spec, file_seed: object) -> Spec:
 def put(raw: dict[str, Any], key: str, value: Any) -> None:
     """Set the dotted `key`; `sensor[0].period_s` and `sensor.0.period_s` name an element of a list.
 
-    A list with one table needs no index.
+    A list with one table needs no index. A table also has its `name` or its link's ends as an index, as in
+    `program.ping.argv.2` and `link.h1-s1.delay_ms`.
     """
     path = re.sub(r"\[(\d+)\]", r".\1", key).split(".")
     parent: Any = raw
@@ -414,12 +422,14 @@ def put(raw: dict[str, Any], key: str, value: Any) -> None:
             parent[part] = shorthands.as_table(part, parent[part])
             parent = parent[part]
         match parent:
-            case [dict() as only_table] if path[n + 1].isidentifier():
+            case [dict() as only_table] if path[n + 1].isidentifier() and not _is_named(
+                only_table, path[n + 1 :]
+            ):
                 parent = only_table
         if not isinstance(parent, dict | list):
             hint = f"set {'.'.join(path[: n + 1])} itself"
             raise InputError(f"{part!r} is a value, not a table", key=key, hint=hint)
-    value = shorthands.as_list(path, value)
+    value = shorthands.as_text(path, shorthands.as_list(path, value))
     if isinstance(parent, list):
         parent[_index(parent, path[-1], key)] = value
     else:
@@ -427,10 +437,33 @@ def put(raw: dict[str, Any], key: str, value: Any) -> None:
 
 
 def _index(items: list[Any], part: str, key: str) -> int:
-    if not part.isdigit() or int(part) >= len(items):
-        hint = f"use an index from 0 to {len(items) - 1}" if items else "the spec has no such table"
-        raise InputError(f"there is no element {part!r}", key=key, hint=hint)
-    return int(part)
+    if part.isdigit() and int(part) < len(items):
+        return int(part)
+    matches = [n for n, item in enumerate(items) if part in _names(item)]
+    if len(matches) == 1:
+        return matches[0]
+    hint = f"use an index from 0 to {len(items) - 1}" if items else "the spec has no such table"
+    if matches:
+        raise InputError(f"several tables are called {part!r}", key=key, hint=hint)
+    names = [name for item in items for name in _names(item)[:1]]
+    if names:
+        hint += f", or a name: {abridged_list(names, 5)}"
+    raise InputError(f"there is no element {part!r}", key=key, hint=hint)
+
+
+def _names(table: object) -> list[str]:
+    """What a key may call a table of a list."""
+    match table:
+        case {"name": str(name)}:
+            return [name]
+        case {"between": [str(a), str(b)]}:
+            return [f"{a}-{b}", f"{b}-{a}"]
+    return []
+
+
+def _is_named(table: dict[str, Any], path: Sequence[str]) -> bool:
+    """Whether a path begins with the table's name, and not with one of its keys."""
+    return len(path) > 1 and path[0] in _names(table) and path[0] not in table
 
 
 def _with_auto_profiles(draft: Draft) -> Spec:

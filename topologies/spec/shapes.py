@@ -541,7 +541,7 @@ class Custom(Shape, frozen=True, tag="custom", kw_only=True):
 
 
 class Plain(Shape, frozen=True, tag="plain", kw_only=True):
-    """Your own hosts for `live` and `up`, without sensors, hub or sink."""
+    """Your own hosts and programs, without sensors, hub or sink."""
 
     hosts: tuple[str, ...] = ()
     """The host names. Any two have a link, and no host forwards. Without this key, the network consists of

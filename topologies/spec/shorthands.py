@@ -31,6 +31,14 @@ def as_list(path: Sequence[str], value: Any) -> Any:
     return value
 
 
+def as_text(path: Sequence[str], value: Any) -> Any:
+    """Turn a number into a string, if `path` is a word of a program's command or one of its variables."""
+    is_word = path[0] == "program" and path[-2:-1] in (["argv"], ["environment"])
+    if is_word and isinstance(value, int | float):
+        return str(value).lower()  # TOML writes true
+    return value
+
+
 @cache
 def _spec_type() -> inspect.Type:
     return inspect.type_info(Spec)

@@ -48,7 +48,7 @@ def campaign(
         FabricName | None,
         typer.Option(
             help="mininet needs root or user namespaces, and runs one experiment at a time per machine. "
-            "auto means simulation."
+            "auto means simulation, except for a plain network or programs with figures."
         ),
     ] = None,
     seed: SeedOption = None,

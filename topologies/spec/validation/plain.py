@@ -7,17 +7,21 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterator
+from math import isfinite
 
 import msgspec
 
 from topologies.spec.limits import NAME_CHARACTERS_MAX
 from topologies.spec.model import LinkSettings, Spec
+from topologies.spec.options import PLAIN
 from topologies.spec.own_names import links_the_sink, with_names
 from topologies.spec.shapes import Custom, Plain
 from underlay.errors import ErrorList, InputError
 
 HOSTS_MAX = 64
 """In `network.hosts`. Every pair has a link, so these need 4,032 interfaces."""
+AFTERMATH_S = 30.0
+"""How long a run of default length goes on after the last event that its spec schedules."""
 _HOST_NAME = re.compile(r"[A-Za-z]([A-Za-z0-9_-]*[A-Za-z0-9])?")
 _GENERATED_NAME = re.compile(r"(cam|relay)\d+")
 _SPEC_KEYS = (
@@ -62,6 +66,21 @@ def _is_plain(spec: Spec) -> bool:
     if any(_other_keys(spec, _SPEC_KEYS)) or any(_other_keys(spec.links, ["backhaul"])):
         return False
     return not any(_GENERATED_NAME.fullmatch(name) for link in spec.link for name in link.between)
+
+
+def with_plain_length(spec: Spec) -> Spec:
+    """Extend the default length to cover the scheduled faults and the starts of the programs."""
+    times_s = [(fault.at_s or 0) + (fault.for_s or 0) for fault in spec.fault]
+    times_s += [program.start_s or 0 for program in spec.program]
+    last_s = max(filter(isfinite, times_s), default=0)
+    return msgspec.structs.replace(spec, duration_s=max(spec.duration_s, last_s + AFTERMATH_S))
+
+
+def refuse_plain(spec: Spec, study: str) -> None:
+    """Raise InputError for a plain network. `study` is a command or an option that needs sensors."""
+    if spec.is_plain:
+        hint = "use [[fault]] tables and `birdhouse compare --set KEY=A,B` to study your programs"
+        raise InputError(f"{study} needs sensors, and a plain network has none", key="network", hint=hint)
 
 
 def hosts_of(spec: Spec) -> dict[str, str]:
@@ -111,6 +130,8 @@ def _check_hosts(spec: Spec) -> None:
 def _inapplicable_keys(spec: Spec) -> Iterator[tuple[str, str]]:
     """Yield each key that is set but has no effect on a plain network, with a hint."""
     for key in _other_keys(spec, _SPEC_KEYS):
+        if key == "architectures" and spec.architectures == (PLAIN,):  # as in a stored spec
+            continue
         yield key, 'your own hosts run only programs; for an experiment with own names, use shape = "custom"'
     for key in _other_keys(spec.network, ["hosts"]):
         yield f"network.{key}", "remove it"

@@ -60,12 +60,11 @@ def check_rules(draft: Draft) -> None:
 
 def check_times(draft: Draft, *, late_faults: bool = False) -> None:
     """Add an error for everything that does not fit into `duration_s`. `late_faults` exempts faults."""
-    if draft.written("network", "shape") == "plain":
-        return  # a plain network has no duration, even if its table is invalid
     if draft.has_default_length and draft.errors:
         return  # only a valid spec gets a length
     lists = ("job", "change") if late_faults else ("job", "fault", "change")
-    if draft.knows(*TIMING_KEYS):
+    # A plain network has no window, even if its table is invalid.
+    if draft.knows(*TIMING_KEYS) and draft.written("network", "shape") != "plain":
         draft.errors.check(check_window, draft.spec)
     if draft.knows("duration_s"):
         for key, table in draft.tables(*lists).items():
@@ -146,7 +145,7 @@ def _check_jobs(draft: Draft) -> None:
 
 def _check_architectures(draft: Draft) -> None:
     spec = draft.spec
-    if draft.knows("variant", PROTOCOL):
+    if draft.knows("variant", PROTOCOL) and not spec.is_plain:
         for key, name in draft.tables("architectures").items():
             if name not in (*VARIANTS, *spec.variant, *spec.protocol):
                 draft.errors.append(unknown_architecture(spec, name, key))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import ExitStack
 from functools import partial
 from math import inf
@@ -15,9 +15,11 @@ import msgspec
 from msgspec.structs import replace
 
 from topologies.arguments import whole
+from topologies.figures import named
 from topologies.formats import seconds
 from topologies.protocols.source import keep_copies
 from topologies.results import write_csv
+from topologies.running.fabrics import measures_programs
 from topologies.running.grid import check_sweep, swept
 from topologies.running.interrupts import keeping
 from topologies.running.parallel import dask_workers, local_workers, worker_count
@@ -78,7 +80,8 @@ def campaign(
 
     Args:
         spec: a spec, or the folder of a campaign to resume. Defaults to the bundled quickstart.
-        fabric: `mininet` executes one run at a time. The default is the simulation, unless the spec says so.
+        fabric: `mininet` executes one run at a time. The default is the simulation, unless the spec says so,
+            has a plain network, or takes figures from programs.
         seeds: runs for each architecture, swept setting and number of failures; 100 by default.
         shrink: how many different failures to shrink.
         figure: the share or column of `summary.csv` that a sweep's charts show, such as `availability`.
@@ -91,7 +94,6 @@ def campaign(
     seed = whole(seed, "seed")
     seeds = whole(seeds, "seeds")
     kill = whole(kill, "kill")
-    _check_options(figure, timeout_s)
     # A spec describes the design. A folder already has one, of which only the seeds may change.
     if not isinstance(spec, str | Path) or not Path(spec).is_dir():
         values = swept(settings)
@@ -111,6 +113,7 @@ def campaign(
     count = _local_worker_count(workers, emulated=emulated)
     out_folder = None if out is None else Path(out)
     grid = NumberedGrid(design, out_folder)
+    _check_options(figure, timeout_s, grid.points[0].spec.own_figures)
     with warnings_to(say) as collector, ExitStack() as stack:
         collector.add(grid.check(here=not scheduler))
         names = tuple(point.spec.architectures for point in grid.points)
@@ -144,8 +147,8 @@ def campaign(
     return result
 
 
-def _check_options(figure: str | None, timeout_s: float) -> None:
-    if figure is not None and figure not in FIGURES:
+def _check_options(figure: str | None, timeout_s: float, own: Sequence[str]) -> None:
+    if figure is not None and figure not in FIGURES and not named(figure, own):
         from topologies.reporting.sweep import chosen_figure  # imports numpy
 
         chosen_figure(figure, also_known=list(FIGURES))
@@ -161,13 +164,15 @@ def _design(source: SpecSource, settings: Mapping[str, list[Any]], fabric: str |
         for value in values[1:]:
             remove_retired(expanded(parse_toml(source.text), [(key, value)])).raise_if_any()
     fabric = str(fabric or first.fabric.default)
+    if fabric == "auto":
+        fabric = "mininet" if measures_programs(first) else "simulation"
     return Design(
         file=str(source.file.absolute()),
         text=source.text,
         architectures=source.architectures,
         seeds=seeds,
         settings=stored,
-        fabric="simulation" if fabric == "auto" else fabric,
+        fabric=fabric,
     )
 
 
@@ -261,7 +266,7 @@ def _announce_emulations(begun: Campaign, left: int, machines: int, say: OnMessa
     at_once = "one" if machines == 1 else machines
     least = seconds(total_s / min(left, machines))
     say(f"{left:,} runs on Mininet, {at_once} at a time, into {begun.folder}: at least {least}")
-    if any(point.spec.fabric.dilation == "auto" for point in grid.points):
+    if any(point.spec.fabric.dilation == "auto" and not point.spec.program for point in grid.points):
         say("runs that need dilation take longer; --dilation K sets one")
 
 

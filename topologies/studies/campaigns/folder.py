@@ -15,6 +15,7 @@ from pathlib import Path
 
 import msgspec
 
+from topologies.figures import Figure, own_columns
 from topologies.results import Row
 from topologies.running.grid import Condition
 from topologies.statistics.differences import Difference
@@ -144,6 +145,12 @@ class CampaignFolder:
             for condition, sample in zip(self.grid.conditions, self._samples, strict=True)
         )
 
+    @cached_property
+    def own_columns(self) -> dict[str, Figure]:
+        """The columns of the programs' figures, over all devices."""
+        columns = own_columns(name for point in self.grid.points for name in point.spec.own_figures)
+        return {name: figure for name, figure in columns.items() if not name.endswith("_of_")}
+
     @property
     def has_ledger(self) -> bool:
         """Whether any run has today's definitions of availability and of the verdict."""
@@ -190,7 +197,10 @@ class CampaignFolder:
 
     @cached_property
     def _samples(self) -> list[Sample]:
-        samples = [Sample(self.grid.seeds, self.is_exact(n)) for n in range(len(self.grid.conditions))]
+        samples = [
+            Sample(self.grid.seeds, self.is_exact(n), self.own_columns)
+            for n in range(len(self.grid.conditions))
+        ]
         for outcome in self.outcomes():
             samples[outcome.number % len(samples)].add(outcome)
         return samples

@@ -7,6 +7,7 @@ run's *victims* are the machines that `--kill` crashes in it.
 from __future__ import annotations
 
 from array import array
+from collections.abc import Iterable
 from math import isnan, nan
 
 from topologies.ranking.contenders import SHARE_TIE
@@ -18,7 +19,8 @@ from topologies.studies.campaigns.trial import FIGURES, FLAGS, STATES, Outcome
 class Sample:
     """The runs of one condition. If `exact`, its `seeds` planned runs try every set of victims."""
 
-    def __init__(self, seeds: int, exact: bool) -> None:
+    def __init__(self, seeds: int, exact: bool, own: Iterable[str] = ()) -> None:
+        """`own` names the columns of the programs' figures."""
         self.counts = dict.fromkeys(("runs", *STATES, "failed", "promises_kept", "invalid"), 0)
         self._planned = seeds
         self._exact = exact
@@ -26,7 +28,7 @@ class Sample:
         self._seeds: list[int] = []
         self._victims: list[tuple[str, ...]] = []
         self._weights = array("d")
-        self._values = {name: array("d") for name in FIGURES}
+        self._values = {name: array("d") for name in (*FIGURES, *own)}
         """NaN where a run lacks the figure."""
 
     def add(self, outcome: Outcome) -> None:
@@ -44,17 +46,20 @@ class Sample:
             self._victims.append(outcome.killed)
             self._weights.append(outcome.weight)
             for name, values in self._values.items():
-                values.append(outcome.figures.get(name, nan))
+                value = outcome.figures.get(name) if name in FIGURES else outcome.row.get(name)
+                values.append(nan if value is None else value)
 
     def estimates(self) -> dict[str, Estimate]:
         """Estimate each figure that at least one valid run has."""
         estimates = {}
-        for name in FIGURES:
+        for name in self._values:
             runs = list(self._having(name).values())
             if runs:
                 values = [self._values[name][run] for run in runs]
                 weights, victims, exact = self._sampling(runs)
-                estimates[name] = mean_of(values, weights, share=True, exact=exact, victims=victims)
+                estimates[name] = mean_of(
+                    values, weights, share=name in FIGURES, exact=exact, victims=victims
+                )
                 if name in FLAGS:  # exact only if no set of victims has both outcomes
                     estimates[name] = share_of_runs(values, weights, exact=estimates[name].basis == "exact")
         return estimates

@@ -18,7 +18,7 @@ from topologies.reporting.answer.sentences import answer as answer_to
 from topologies.results import Row
 from topologies.rules import studies as rules
 from topologies.statistics.differences import in_words
-from topologies.statistics.estimates import unseen_share
+from topologies.statistics.estimates import Estimate, unseen_share
 from topologies.studies.campaigns.coverage import read_coverage
 from topologies.studies.campaigns.folder import CampaignFolder
 from topologies.studies.campaigns.trial import FIGURES, STATES, Outcome
@@ -105,7 +105,8 @@ def exclusions(campaign: CampaignFolder) -> Iterator[Diagnostic]:
             old_runs += 1
         if outcome.row and not outcome.invalid:
             revisions.add((outcome.revision, outcome.model or first_model))
-            runs_without_figure.update(name for name in shown if name not in outcome.figures)
+            own = [name for name in campaign.own_columns if outcome.row.get(name) is not None]
+            runs_without_figure.update(name for name in shown if name not in (*outcome.figures, *own))
     for name, runs in runs_without_figure.items():
         yield rules.RUNS_EXCLUDED(f"a mean excludes {counted(runs, 'run')} without a value", subjects=[name])
     if old_runs:
@@ -158,10 +159,11 @@ def cell_rows(campaign: CampaignFolder) -> list[Row]:
     """One table row for each condition, with the most important columns first."""
     counts = campaign.counts
     figures = _shown_figures(campaign)
+    is_plain = campaign.grid.points[0].spec.is_plain
     rows: list[Row] = []
     for cell in campaign.cells:
-        estimates = [(FIGURES[name], str(cell.figures.get(name, "–"))) for name in figures]
-        row: Row = {"architecture": cell.condition.label()}
+        estimates = [_heading_and_text(campaign, name, cell.figures.get(name)) for name in figures]
+        row: Row = {"runs" if is_plain else "architecture": cell.condition.label()}
         row.update(estimates[:_FIGURES_BEFORE_COUNTS])
         row.update({key: cell.counts[key] for key in ("failed", *STATES) if counts[key]})
         row.update(estimates[_FIGURES_BEFORE_COUNTS:])
@@ -169,18 +171,26 @@ def cell_rows(campaign: CampaignFolder) -> list[Row]:
     return rows
 
 
+def _heading_and_text(campaign: CampaignFolder, name: str, estimate: Estimate | None) -> tuple[str, str]:
+    if name in FIGURES:
+        return FIGURES[name], str(estimate or "–")
+    if estimate is None:
+        return name, "–"
+    text = f"{estimate.mean:.4g}"
+    if estimate.basis == "sample":
+        text += f" ({estimate.low:.4g}–{estimate.high:.4g})"
+    return name, text
+
+
 def worst_rows(campaign: CampaignFolder) -> list[Row]:
     figure = campaign.main_figure
-    return [
-        {
-            "replay": f"worst-{rank}.toml",
-            "run": _run(campaign, outcome),
-            "on time": percent(outcome.figures[figure]) if figure in outcome.figures else "–",
-            "verdict": outcome.state,
-            "why": outcome.sentence,
-        }
-        for rank, outcome in enumerate(campaign.worst, 1)
-    ]
+    rows = []
+    for rank, outcome in enumerate(campaign.worst, 1):
+        row: Row = {"replay": f"worst-{rank}.toml", "run": _run(campaign, outcome)}
+        if campaign.grid.points[0].spec.sensor:
+            row["on time"] = percent(outcome.figures[figure]) if figure in outcome.figures else "–"
+        rows.append(row | {"verdict": outcome.state, "why": outcome.sentence})
+    return rows
 
 
 def findings(campaign: CampaignFolder) -> Iterator[Finding]:
@@ -239,6 +249,9 @@ def _shown_figures(campaign: CampaignFolder) -> list[str]:
         others = ["reachable"]
     else:
         others = ["delivery", "availability", "storage_availability"]
+    own = campaign.own_columns
+    others += [name for name in campaign.grid.points[0].spec.expect if name in own]
+    others += [name for name in own if name.endswith(("_median", "_gap_max_s"))]
     names = dict.fromkeys((campaign.main_figure, *others))
     available = {name for cell in campaign.cells for name in cell.figures}
     return [name for name in names if name in available]

@@ -19,6 +19,7 @@ from topologies.running.parallel import local_workers
 from topologies.running.runner import OnMessage, quiet, warnings_to
 from topologies.spec.profiles import device_profiles, disk_profiles
 from topologies.spec.reader import errors_in_file, to_toml
+from topologies.spec.validation.plain import refuse_plain
 from topologies.spec_source import AnySpec, Architectures, source_of
 from topologies.studies.lifetime.histories import HOURS_PER_YEAR
 from topologies.studies.lifetime.outlook import Sampled, leads_of, outlook_of
@@ -66,6 +67,7 @@ def lifetime(
     planned = [(point, point.experiments(point.spec.seed)) for point in grid.points]
     with errors_in_file(path):
         for _, experiments in planned:
+            refuse_plain(experiments[0].spec, "a lifetime study")
             _check(experiments[0])
     first_spec = grid.points[0].spec
     _, first_experiments = planned[0]

@@ -28,6 +28,7 @@ from topologies.spec.model import Spec
 from topologies.spec.options import PLAIN_LORAWAN
 from topologies.spec.reader import Override, errors_in_file, parse_spec, parse_toml, put
 from topologies.spec.tables.question import QuestionSettings
+from topologies.spec.validation.plain import refuse_plain
 from topologies.spec.validation.timing import TIMING_KEYS
 from topologies.spec.variants import options_of
 from topologies.spec_source import AnySpec, SpecSource, source_of
@@ -215,7 +216,9 @@ class _Specs:
         self._relays: list[str] = []
         if user_source is not None:
             with errors_in_file(self.file):
-                roles = build_topology(user_source.read(), self.file.parent).roles
+                user_spec = user_source.read()
+                refuse_plain(user_spec, "a question")
+                roles = build_topology(user_spec, self.file.parent).roles
             self._relays = [name for name, role in roles.items() if role == "relay"]
             self._user_raw = parse_toml(user_source.text)
             self._user_raw.setdefault("sensor", plain(Spec().sensor, "sensor"))  # cases may change it too

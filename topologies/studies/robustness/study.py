@@ -20,6 +20,7 @@ from topologies.running.comparison import Case, fabric_of
 from topologies.running.grid import Settings
 from topologies.running.runner import OnMessage
 from topologies.spec.architectures.program import PROGRAM
+from topologies.spec.validation.plain import refuse_plain
 from topologies.spec_source import SpecSource
 from topologies.studies.case_trials import simulate_batches
 from topologies.studies.robustness.assumptions import Alternative, open_assumptions
@@ -64,6 +65,7 @@ class RobustnessStudy:
         if len(settings.get("seed", ())) > 1:
             raise InputError("cannot be combined with a sweep of seed", key="--robust", hint="use --seeds")
         cases = plan(settings, self._seeds)
+        refuse_plain(cases[0].spec, "--robust")
         _check_comparable(cases)
         self._emulated = fabric_of(cases, fabric).fabric != "simulation"
         self.cases = plan(settings, seeds) if self._emulated else cases

@@ -20,6 +20,7 @@ from topologies.running.comparison import Case, run_comparison, write_reports
 from topologies.running.grid import Settings
 from topologies.running.runner import OnMessage
 from topologies.spec.architectures.program import PROGRAM
+from topologies.spec.validation.plain import refuse_plain
 from topologies.spec_source import SpecSource
 from topologies.studies.fixes.result import arguments_of
 from topologies.studies.tuning.candidates import Planner
@@ -64,6 +65,7 @@ class TuningStudy:
     ) -> None:
         reported_seeds, choosing_seeds = (REPORTED_SEEDS, CHOOSING_SEEDS) if seeds == 1 else (seeds, seeds)
         values = {key: value for key, (value,) in settings.items()}
+        refuse_plain(source.read(values.items()), "--tune")
         self._report = report
         self._reporting = Planner(source, values, seed, reported_seeds, kill)
         self.cases = self._reporting.cases({})
