@@ -166,6 +166,8 @@ class ProgramPlan(msgspec.Struct, frozen=True):
     """Like `files`, but not expanded."""
     make_files: Callable[[], Mapping[str, bytes]] = dict
     """Returns further `binary_files`, which are too costly to create for a simulation."""
+    timed_log: bool = False
+    """Whether each line of its log begins with its time, in a run of finite length."""
 
     @property
     def wants_disk(self) -> bool:

@@ -221,6 +221,7 @@ def spec_programs(experiment: Experiment) -> dict[str, tuple[ProgramPlan, ...]]:
             restart_delay_s=settings.restart_delay_s,
             lose_unsynced_writes=settings.lose_unsynced_writes,
             faketime=settings.faketime,
+            timed_log=True,
         )
         for device in experiment.topology.devices(settings.devices, f"program[{n}].devices"):
             placed = on_host(program, device) if experiment.spec.is_plain else program

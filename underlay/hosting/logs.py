@@ -6,6 +6,7 @@ External programs keep their log open, so rotation copies and truncates it. Outp
 from __future__ import annotations
 
 import os
+from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
@@ -41,16 +42,18 @@ def files_of(log: Path) -> list[Path]:
     return [path for path in (rotated_path(log), log) if path.exists()]
 
 
-def last_lines(log: Path) -> tuple[str, ...]:
-    """Return the last lines of a log, for error messages."""
+def last_lines(log: Path, clean: Callable[[bytes], bytes] = bytes) -> tuple[str, ...]:
+    """Return the last lines of a log, for error messages. `clean` edits them first."""
     try:
         end = b"".join(_end_of(path, _TAIL_BYTES) for path in files_of(log))
     except OSError:
         return ()
-    return tuple(end.decode(errors="replace").splitlines()[-LAST_LINES:])
+    return tuple(clean(end).decode(errors="replace").splitlines()[-LAST_LINES:])
 
 
-def first_and_last_lines(log: Path, offset: int = 0) -> tuple[str, ...]:
+def first_and_last_lines(
+    log: Path, offset: int = 0, clean: Callable[[bytes], bytes] = bytes
+) -> tuple[str, ...]:
     """Return the output after `offset`, with `...` in place of its middle if it is long.
 
     A program that rejects its arguments prints the reason first, and then a long usage text.
@@ -59,15 +62,15 @@ def first_and_last_lines(log: Path, offset: int = 0) -> tuple[str, ...]:
         with log.open("rb") as file:
             size_bytes = file.seek(0, os.SEEK_END)
             if size_bytes < offset:  # Rotation has removed the beginning.
-                return last_lines(log)
+                return last_lines(log, clean)
             file.seek(offset)
             beginning = file.read(2 * _TAIL_BYTES)
     except OSError:
         return ()
-    lines = beginning.decode(errors="replace").splitlines()
+    lines = clean(beginning).decode(errors="replace").splitlines()
     partly_read = offset + len(beginning) < size_bytes
     if partly_read or len(lines) > FIRST_LINES + LAST_LINES:
-        lines = [*lines[:FIRST_LINES], "...", *last_lines(log)]
+        lines = [*lines[:FIRST_LINES], "...", *last_lines(log, clean)]
     return tuple(line[:_LINE_CHARACTERS_MAX] for line in lines)
 
 

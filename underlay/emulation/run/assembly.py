@@ -18,6 +18,7 @@ from underlay.emulation.run.processor import Processor
 from underlay.emulation.run.program_clock import ProgramClock
 from underlay.emulation.run.program_disk import ProgramDisk
 from underlay.emulation.run.programs import Program
+from underlay.emulation.run.timed_logs import TimedLogs
 from underlay.faults import SkewClock
 from underlay.hosting.incarnation import Incarnation
 from underlay.kernel import disk_image
@@ -45,6 +46,7 @@ class Assembly:
         groups: RunGroups,
         addresses: Mapping[str, str],
         hops: Callable[[], Hops],
+        timed_logs: TimedLogs,
     ) -> None:
         self._plan = plan
         self._layout = layout
@@ -52,6 +54,7 @@ class Assembly:
         self._groups = groups
         self._addresses = addresses
         self._hops = hops
+        self._timed_logs = timed_logs if plan.duration_s < inf else None
         self._ports = plan.ports()
         self._neighbours = plan.network.neighbours()
         self._clocks = {name: ProgramClock(journal.directory, name) for name in addresses}
@@ -140,6 +143,7 @@ class Assembly:
                 neighbours=self._neighbours[device],
                 disk=self._disk(layout.devices / device / folders[program.name], program),
                 clock=self._clock(device, program),
+                timed_logs=self._timed_logs if program.timed_log else None,
             )
             for program in device_plan.programs
         ]

@@ -31,7 +31,6 @@ from underlay.hosting.disks.opening import lose, rot
 from underlay.hosting.disks.wear import wear_file
 from underlay.hosting.host_time import ProcessTimes
 from underlay.hosting.incarnation import Incarnation
-from underlay.hosting.logs import first_and_last_lines
 from underlay.hosting.process import (
     Associate,
     Condition,
@@ -471,7 +470,7 @@ class Machine:
             cause = "disk-failed"
         else:
             cause = cause_of(code)
-        lines = first_and_last_lines(program.log, program.log_offset)
+        lines = program.output_excerpt()
         self._ended(ProcessEnded(service.name, code, lines, cause))
 
     def _ended(self, event: ProcessEnded) -> None:
@@ -516,7 +515,7 @@ class Machine:
 
 
 def _with_output(program: Program, problem: str) -> str:
-    lines = first_and_last_lines(program.log, program.log_offset)
+    lines = program.output_excerpt()
     ending = "Its output:" if lines else "It has printed nothing."
     return "\n  ".join((f"the program {program.plan.name} {problem}. {ending}", *lines))
 

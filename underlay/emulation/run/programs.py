@@ -24,7 +24,9 @@ from underlay.emulation.run.pipes import Terminal, new_input, shared_file, start
 from underlay.emulation.run.program_access import alias_of, mount_alias
 from underlay.emulation.run.program_clock import ProgramClock, hanging_executable, preloading
 from underlay.emulation.run.program_disk import ProgramDisk
+from underlay.emulation.run.timed_logs import TimedLogs, without_stamps
 from underlay.errors import InputError
+from underlay.hosting.logs import first_and_last_lines
 from underlay.kernel import dilation
 from underlay.kernel.processes import hostname
 from underlay.kernel.system import is_root, search_path
@@ -47,6 +49,7 @@ class Program:
         neighbours: Sequence[str],
         disk: ProgramDisk | None = None,
         clock: ProgramClock | None = None,
+        timed_logs: TimedLogs | None = None,
     ) -> None:
         self.built_in = plan.dilated is not None
         """Whether it is one of Birdhouse's brokers, and not the user's."""
@@ -58,6 +61,8 @@ class Program:
         self.log = log
         self.log_offset = 0
         """Where the output of its latest start begins."""
+        self._timed_logs = timed_logs
+        self._timed_output = timed_logs.add(log) if timed_logs else None
         self.process: Popen[bytes] | None = None
         self._host = host
         self._ip = ip
@@ -84,6 +89,10 @@ class Program:
     def disk_failed(self) -> bool:
         return self.disk is not None and self.disk.failed
 
+    @property
+    def has_timed_log(self) -> bool:
+        return self._timed_logs is not None
+
     def start(self) -> int:
         """Start the program and return its process id. Raises InputError if it cannot be executed."""
         if self.disk_lost and not self.disk_failed:
@@ -91,14 +100,17 @@ class Program:
             shutil.rmtree(self.folder)
             self._write_files()
         self.process = None
+        if self._timed_logs:
+            self._timed_logs.flush(end_line_of=self.log)
         with self.log.open("ab") as log, ExitStack() as cleanup:
             self.log_offset = log.tell()
-            stdout = self.terminal.writer if self.terminal else log.fileno()
+            stderr = log.fileno() if self._timed_output is None else self._timed_output
+            stdout = self.terminal.writer if self.terminal else stderr
             stdin = DEVNULL
             if self.plan.pipe == "input":
                 stdin = new_input(shared_file(self._run, self._host.name, self.plan.name))
                 cleanup.callback(os.close, stdin)
-            self.process = self.spawn(self.plan.argv, stdin, stdout, log.fileno())
+            self.process = self.spawn(self.plan.argv, stdin, stdout, stderr)
         return self.process.pid
 
     def spawn(self, command: Sequence[str], stdin: int, stdout: int, stderr: int) -> Popen[bytes]:
@@ -117,6 +129,8 @@ class Program:
         # Only the built-in brokers have `dilated`, so this is for the user's programs.
         if self.plan.dilated is None:
             environment["PYTHONUNBUFFERED"] = "1"
+        if self.has_timed_log:
+            environment["TERM"] = "dumb"  # The output is a terminal, but colours would spoil the log.
         for name, value in self.plan.environment.items():
             environment[name] = self._expand(value)
         if self.clock is not None and not self.would_hang(command):
@@ -206,7 +220,17 @@ class Program:
     def ended(self) -> int:
         """Wait for the exit, and return the status or the negated signal number."""
         assert self.process is not None
-        return self.process.wait()
+        status = self.process.wait()
+        if self._timed_logs:
+            self._timed_logs.flush()
+        return status
+
+    def output_excerpt(self) -> tuple[str, ...]:
+        """The first and last lines that it has printed since its latest start, without their times."""
+        if not self._timed_logs:
+            return first_and_last_lines(self.log, self.log_offset)
+        self._timed_logs.flush()
+        return first_and_last_lines(self.log, self.log_offset, clean=without_stamps)
 
     def _use_alias(self, folder: Path) -> None:
         """Give the program a path to its folder that also works after it has dropped root."""

@@ -8,6 +8,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from subprocess import DEVNULL, Popen
 
+from underlay.emulation.run.log_search import LogSearch
 from underlay.emulation.run.programs import Program, kill_group
 from underlay.errors import InputError
 from underlay.kernel.dilation import monotonic
@@ -15,7 +16,6 @@ from underlay.kernel.processes import open_memory_file
 from underlay.program_service import Readiness
 
 COMMAND_INTERVAL_S = 0.25
-_READ_BYTES = 1 << 20
 _SHOWN_BYTES = 300
 
 
@@ -52,20 +52,10 @@ class _PortProbe(Probe):
 class _LogProbe(Probe):
     def __init__(self, program: Program, text: str) -> None:
         self.problem = f"it has not printed {text!r}"
-        self._log = program.log
-        self._offset = program.log_offset
-        self._text = text.encode()
+        self._search = LogSearch(program.log, text, program.log_offset, timed=program.has_timed_log)
 
     def passes(self) -> bool:
-        with self._log.open("rb") as log:
-            was_rotated = log.seek(0, os.SEEK_END) < self._offset
-            if was_rotated:
-                self._offset = 0
-            log.seek(self._offset)
-            output = log.read(_READ_BYTES)
-        # The end is read again, because it may be the first part of the text.
-        self._offset += max(0, len(output) - len(self._text))
-        return self._text in output
+        return self._search.finds_more()
 
 
 class _CommandProbe(Probe):

@@ -48,6 +48,7 @@ from underlay.emulation.run.network_builder import addresses, build_network
 from underlay.emulation.run.outward import OutwardPort, OutwardRelay
 from underlay.emulation.run.pipes import started_file
 from underlay.emulation.run.priority import raise_priority
+from underlay.emulation.run.timed_logs import TimedLogs
 from underlay.emulation.run.trace_follower import TraceFollower
 from underlay.emulation.verify.health import CpuMonitor, assess_validity
 from underlay.emulation.verify.host_delay import NO_DELAY, HostDelay, host_delay
@@ -128,6 +129,7 @@ class Supervisor:
         self._t0_s: float | None = None
         self._hops: dict[str, dict[str, int]] = {}
         self._forwarder: int | None = None
+        self._timed_logs = TimedLogs()
         self._cpu = CpuMonitor()
         self._wake_lag = WakeLagMonitor()
 
@@ -136,7 +138,11 @@ class Supervisor:
         self._channel.setblocking(False)
         self._reactor.watch(self._channel.fileno(), self._on_runner_message)
         network = self._build()
-        with network, trace_file(self._layout.run_shard, self._layout.shard_bytes_max) as shard:
+        with (
+            network,
+            self._timed_logs.reading(),
+            trace_file(self._layout.run_shard, self._layout.shard_bytes_max) as shard,
+        ):
             self._trace = TraceWriter(shard)
             try:
                 link_check = self._prepare(network)
@@ -205,7 +211,13 @@ class Supervisor:
             if self._plan.duration_s < inf:
                 silence_routers(network)
             assembly = Assembly(
-                self._plan, self._layout, self._journal, self._groups, self._addresses, lambda: self._hops
+                self._plan,
+                self._layout,
+                self._journal,
+                self._groups,
+                self._addresses,
+                lambda: self._hops,
+                self._timed_logs,
             )
             self._machines = assembly.machines(network, self._reactor, self, self._findings)
             self._add_outward_relays()
@@ -290,6 +302,7 @@ class Supervisor:
         """Choose t = 0, and start the links, routes, nodes and faults from it."""
         self._t0_s = monotonic() + START_DELAY_S
         self._emulator.start(self._t0_s)
+        self._timed_logs.start_clock(self._t0_s)
         self._trace.write(0.0, RunStarted(FABRIC, self._plan.seed))
         self._routing.start(RoutedRun(self.t, self.at, self.write, self._reroute, self._medium.update_hops))
         for machine in self._machines.values():

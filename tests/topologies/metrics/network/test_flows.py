@@ -6,6 +6,7 @@ import pytest
 
 import topologies
 from birdhouse.cli.experiments.outcome import print_run
+from underlay.emulation.run.timed_logs import without_stamps
 from underlay.errors import InputError
 
 pytestmark = pytest.mark.smoke
@@ -184,7 +185,7 @@ def test_flows_agree_with_iperf3(run):
         FLOOD, TCP | {"source": "cam2"}, program=programs, fabric="mininet", duration_s=18, deadline_s=6
     )
     for flow, device in zip(result.summary.flows.each, ("cam3", "cam4"), strict=True):
-        log = json.loads((result.folder / "logs" / f"hub-server-{device}.log").read_text())
+        log = json.loads(without_stamps((result.folder / "logs" / f"hub-server-{device}.log").read_bytes()))
         seconds = [interval["sum"] for interval in log["intervals"][2:12]]
         kbps = (
             sum(second["bytes"] for second in seconds) * 8e-3 / sum(second["seconds"] for second in seconds)
