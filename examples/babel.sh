@@ -4,9 +4,6 @@ set -eu
 : "${BIRDHOUSE_STARTED:?this script changes routes, so only an emulated device may run it}"
 command -v babeld >/dev/null || { echo "babeld is missing: install Debian's package babeld"; exit 1; }
 
-# The probes of the links need Birdhouse's routes.
-until [ -e "$BIRDHOUSE_STARTED" ]; do sleep 0.5; done
-
 # From now on, only Babel's table counts. A crash leaves its routes and rules behind, so remove them first.
 table=100
 ip route flush table $table 2>/dev/null || true

@@ -147,9 +147,11 @@ class ProgramPlan(msgspec.Struct, frozen=True):
     """The standard stream that a binding of the device writes or reads (`underlay.emulation.run.pipes`)."""
     ports: tuple[PublishedPort, ...] = ()
     ready: Readiness | None = None
-    """The run begins once this passes. Unlike with `ready_port`, nodes do not wait for it after a crash."""
+    """Without `start_s`, the run begins once this passes. Nodes do not wait for it after a crash."""
     restart: RestartPolicy = "no"
     restart_delay_s: float = RESTART_DELAY_S
+    start_s: float | None = None
+    """The time of its first start, on the run's clock. With None it starts before the clock."""
     deferred: bool = False
     """Its first start waits for `control.start_deferred`, after the run has begun."""
     lose_unsynced_writes: bool | None = None

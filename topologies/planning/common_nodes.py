@@ -210,6 +210,9 @@ def spec_programs(experiment: Experiment) -> dict[str, tuple[ProgramPlan, ...]]:
     for n, settings in enumerate(experiment.spec.program):
         ready = settings.ready
         readiness = Readiness(ready.port, ready.log, ready.command, ready.timeout_s) if ready else None
+        start_s = settings.start_s
+        if start_s is None and ready is None:
+            start_s = 0.0  # Only servers start before the clock.
         program = ProgramPlan(
             name=settings.name,
             argv=settings.argv,
@@ -217,6 +220,7 @@ def spec_programs(experiment: Experiment) -> dict[str, tuple[ProgramPlan, ...]]:
             expected_to_end=settings.expected_to_end,
             ports=published_ports(settings, f"program[{n}]"),
             ready=readiness,
+            start_s=start_s,
             restart=settings.restart,
             restart_delay_s=settings.restart_delay_s,
             lose_unsynced_writes=settings.lose_unsynced_writes,

@@ -62,6 +62,7 @@ from topologies.spec.validation.draft import Draft
 from topologies.spec.validation.keys import table_errors, value_errors
 from topologies.spec.validation.plain import with_own_names, with_plain_length
 from topologies.spec.validation.rules import (
+    check_program_starts,
     check_rules,
     check_times,
 )
@@ -205,6 +206,8 @@ def parse_spec(
             draft.spec = with_fitted_defaults(draft.spec, draft.raw)
             # A run that stayed short may end before a fault. Its stored spec must be valid too.
             check_times(draft, late_faults=draft.has_default_length or _repeats_a_run(draft, written))
+        if not unending:
+            check_program_starts(draft)
 
         # 6. Raise the errors of all steps together.
         if draft.errors and on_invalid:

@@ -72,6 +72,15 @@ def check_times(draft: Draft, *, late_faults: bool = False) -> None:
                 draft.errors.check(check_start, table.at_s, draft.spec, f"{key}.at_s")
 
 
+def check_program_starts(draft: Draft) -> None:
+    """Add an error for each program that the run would never start."""
+    has_length = draft.knows("duration_s") and not (draft.has_default_length and draft.errors)
+    if has_length:
+        for key, program in draft.tables("program").items():
+            with suppress(Undecided):
+                draft.errors.check(check_start, program.start_s, draft.spec, f"{key}.start_s")
+
+
 def unknown_architecture(spec: Spec, name: str, key: str) -> InputError:
     known = [*VARIANTS, *spec.variant, *spec.protocol]
     if Path(f"{name}.py").is_file():

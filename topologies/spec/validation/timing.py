@@ -75,7 +75,7 @@ def check_window(spec: Spec) -> None:
 
 
 def check_start(at_s: float | None, spec: Spec, key: str) -> None:
-    """Raise InputError if a job, fault or change would begin after the run."""
+    """Raise InputError if a job, fault, change or program would begin after the run."""
     if at_s is not None and at_s >= with_job_overtime(spec).duration_s:
         hint = f"use less than {spec.duration_s:g}, or a longer duration_s"
         raise InputError(f"{at_s:g} s is after the end of the run", key=key, hint=hint)

@@ -109,8 +109,12 @@ class Ether:
         self._ask(EtherProcess.disturb, a, b, faults)
 
     def use_probe_specs(self, specs: Mapping[tuple[str, str], LinkSpec]) -> None:
-        """Use these specs until `start`. Keys are `(medium, source)`, or `(medium, "*")` for a channel."""
+        """Use these specs for probing. Keys are `(medium, source)`, or `(medium, "*")` for a channel."""
         self._ask(EtherProcess.use_probe_specs, dict(specs))
+
+    def end_probing(self) -> None:
+        """Undo `use_probe_specs`."""
+        self._ask(EtherProcess.end_probing)
 
     def totals(self) -> Totals:
         """Return the current counters, or the final ones after `stop`."""

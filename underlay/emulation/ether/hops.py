@@ -233,7 +233,7 @@ class SharedChannel:
         for hop in self.hops:
             if self.cell.is_uplink(hop.source, hop.target):
                 hop.repeater = tap_at[channel.name, hop.target].transmitter
-        self._use(ChannelModel(channel.spec, channel.duty_cycle_ratio))
+        self.end_probing()
 
     def is_open(self, source: str, target: str) -> bool:
         """Whether the channel has this hop, and no fault cuts it."""
@@ -249,6 +249,10 @@ class SharedChannel:
     def use_probe_specs(self, spec: LinkSpec) -> None:
         """Use `spec` until the next restart, without the duty cycle, which would prevent measuring."""
         self._use(ChannelModel(spec))
+
+    def end_probing(self) -> None:
+        """Use the planned spec, still as an ideal queue."""
+        self._use(ChannelModel(self.channel.spec, self.channel.duty_cycle_ratio))
 
     def _use(self, model: ChannelModel | ContendedChannel) -> None:
         self.model = model
@@ -556,13 +560,20 @@ class Media:
             any_hop.ends = self.transceivers.ends(any_hop.medium, any_hop.source, any_hop.target)
 
     def use_probe_specs(self, specs: Mapping[tuple[str, str], LinkSpec]) -> None:
-        """Use other specs until the run starts, by `(medium, source)`; a channel's source is `"*"`."""
+        """Use other specs until `end_probing`, by `(medium, source)`; a channel's source is `"*"`."""
         for hop in self.link_hops:
             if (hop.medium, hop.source) in specs:
                 hop.use_probe_specs(specs[hop.medium, hop.source])
         for shared in self.channels:
             if (shared.channel.name, "*") in specs:
                 shared.use_probe_specs(specs[shared.channel.name, "*"])
+
+    def end_probing(self) -> None:
+        """Restore the planned specs, for what programs send before the run starts."""
+        for hop in self.link_hops:
+            hop.restart()
+        for shared in self.channels:
+            shared.end_probing()
 
     def cut(self, pairs: Sequence[tuple[str, str]], cut: bool) -> None:
         """Cut or restore each `(source, target)` pair on every medium."""

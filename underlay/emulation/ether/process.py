@@ -132,6 +132,9 @@ class EtherProcess:
     def use_probe_specs(self, specs: Mapping[tuple[str, str], LinkSpec]) -> None:
         self._media.use_probe_specs(specs)
 
+    def end_probing(self) -> None:
+        self._media.end_probing()
+
     def log_probes(self, on: bool) -> ProbeLog:
         """Start or stop logging the outcome of every frame, and return the log so far."""
         probes = self._probes or []

@@ -79,8 +79,7 @@ class Netem:
         self._transceivers.write = self._trace.write
 
     def start(self, t0_s: float) -> None:
-        for direction in self.directions:
-            direction.reconfigure(direction.planned)
+        self.end_probing()
         self._update()
         for direction in self.directions:
             direction.begin()
@@ -119,10 +118,15 @@ class Netem:
         raise _no_frame_faults(a, b)
 
     def use_probe_specs(self, specs: Mapping[tuple[str, str], LinkSpec]) -> None:
-        """Use other specs until `start`, by `(medium, source)`."""
+        """Use other specs until `end_probing`, by `(medium, source)`."""
         for direction in self.directions:
             if (direction.medium, direction.source) in specs:
                 direction.reconfigure(specs[direction.medium, direction.source])
+
+    def end_probing(self) -> None:
+        """Restore the planned specs."""
+        for direction in self.directions:
+            direction.reconfigure(direction.planned)
 
     def capture(self, _folder: Path) -> None:
         """Raise InputError, because the frames never leave the kernel."""

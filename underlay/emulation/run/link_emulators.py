@@ -48,7 +48,7 @@ class LinkEmulator(Protocol):
         """Its processes. The run fails if one of them exits."""
 
     def verify_links(self, graph: Graph, network: Network) -> LinkVerification:
-        """Probe all links. Called before `start`."""
+        """Probe all links, and then restore their planned specs. Called before `start`."""
 
     def capture(self, folder: Path, /) -> None:
         """Write all further frames to `folder`, one file per link and channel."""

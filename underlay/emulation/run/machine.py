@@ -2,7 +2,8 @@
 
 One process, named `NODES`, runs all of the device's nodes. Each program, such as a broker, is a further
 process, and a `Service` tracks its readiness and restarts. A *deferred* program first starts on request,
-after the run has begun (`ProgramPlan.deferred`).
+after the run has begun (`ProgramPlan.deferred`). A program with `start_s` is *waiting* until that time, and
+no restart of its device or service starts it earlier.
 
 A device boots in three steps, so that each process finds what it connects to: the brokers, then the other
 programs, then the nodes. No step blocks while it waits, because one event loop serves all machines.
@@ -64,7 +65,13 @@ class Watcher(Protocol):
         """A process ended by itself."""
 
     def failed(self, machine: Machine, problem: str) -> None:
-        """The nodes raised an exception, or a program does not serve."""
+        """The nodes raised an exception."""
+
+    def not_ready(self, machine: Machine, program: Program, problem: str) -> None:
+        """A program that the boot waits for does not serve."""
+
+    def cannot_start(self, error: InputError) -> None:
+        """A program's command has never been executed, and cannot be."""
 
     def restarted(self, machine: Machine, program: str) -> None:
         """A program's restart policy is about to start it again."""
@@ -119,6 +126,8 @@ class Machine:
         self._services = {program.plan.name: Service(program, reactor, self) for program in programs}
         self._deferred = [program.plan.name for program in programs if program.plan.deferred]
         self._deferring = True
+        self.waiting = [program.plan.name for program in programs if program.plan.start_s is not None]
+        """The programs whose `start_s` has not come."""
         self._start_problems: dict[str, str] = {}
         """By program: why it was not ready in time, or why it failed and will not be restarted."""
         self._pidfds: dict[int, str] = {}
@@ -153,10 +162,14 @@ class Machine:
 
     def start_programs(self, then: Callable[[], None]) -> None:
         """Second step: start the other programs, and call `then` once the required ones are ready."""
-        for service in self._services.values():
-            if service.state == "stopped":
-                self._start_program(service)
+        self._start_stopped()
         self._await_programs(then, self.incarnation)
+
+    def start_on_time(self, name: str) -> None:
+        """Start a program at its `start_s`. If a fault holds the device or the service, its end does so."""
+        self.waiting.remove(name)
+        if self.up and not self.paused and not self._powering_on:
+            self._start_program(self._services[name])
 
     def start_nodes(self) -> None:
         """Last step: fork the nodes' process, which leads to `Watcher.booted`."""
@@ -184,11 +197,12 @@ class Machine:
             self._deferring = False
             if self.up:
                 self.revive(self._deferred)
-        for name in self._deferred:
+        awaited = [name for name in self._deferred if not self._services[name].program.plan.start_s]
+        for name in awaited:
             if name in self._start_problems:
                 raise RunFailed(f"{self.name}: {self._start_problems[name]}")
         starting = []
-        for name in self._deferred:
+        for name in awaited:
             service = self._services[name]
             is_starting = service.awaited or service.settling
             if is_starting and not self.holds(service):
@@ -310,14 +324,16 @@ class Machine:
         self._nodes.send_signal(signal.SIGCONT)
         signal_processes([self.host.namespace], signal.SIGCONT)
         self.paused = False
+        if not self._powering_on:
+            self._start_stopped()  # A `start_s` may have passed.
 
     def stop(self) -> None:
         """Ask the nodes to shut down. `running` becomes false when they have."""
+        self._kept_down = (*self._kept_down, *self._services)  # No program starts any more.
         if self.paused:
             self.resume()
         self.processor.set_share(None)
         self.program_faults.slow_disk(None)
-        self._kept_down = (*self._kept_down, *self._services)  # No program restarts any more.
         self._nodes.send(Stop())
 
     @property
@@ -344,7 +360,9 @@ class Machine:
             pids[program.plan.name] = program.process.pid if program.process else None
         services: dict[str, dict[str, object]] = {}
         for name, service in self._services.items():
-            state = "stopped" if name in self._kept_down else service.state
+            state: str = "stopped" if name in self._kept_down else service.state
+            if name in self.waiting:
+                state = "waiting"
             services[name] = {"state": state, "restarts": service.restarts}
         return {
             "up": self.up,
@@ -369,7 +387,7 @@ class Machine:
         message = _with_output(service.program, problem)
         self._start_problems[service.name] = message
         if self._is_required(service):
-            self._watcher.failed(self, message)
+            self._watcher.not_ready(self, service.program, message)
         else:
             self._watcher.warn(self, message)
 
@@ -399,20 +417,29 @@ class Machine:
         if incarnation != self.incarnation or not self.up:
             return  # crashed meanwhile
         waiting = any(service.awaited and self._is_required(service) for service in self._services.values())
-        if self.paused or waiting:
+        # An architecture's programs have no check, and need a moment to bind and connect.
+        settling = not self._run_has_begun and any(service.settling for service in self._services.values())
+        if self.paused or waiting or settling:
             self._reactor.at(monotonic() + POLL_INTERVAL_S, lambda: self._await_programs(then, incarnation))
         else:
             then()
 
+    def _start_stopped(self) -> None:
+        for service in self._services.values():
+            if service.state == "stopped":
+                self._start_program(service)
+
     def _start_program(self, service: Service) -> None:
         still_deferred = self._deferring and service.name in self._deferred
-        if service.name in self._kept_down or still_deferred:
+        if service.name in self._kept_down or service.name in self.waiting or still_deferred:
             return
         try:
             pid = service.program.start()
         except InputError as error:
             if not self._run_has_begun:
                 raise
+            if not service.has_run:
+                self._watcher.cannot_start(error)
             self._start_problems[service.name] = error.problem
             service.on_exit(CANNOT_START, failed=True)
             self._ended(ProcessEnded(service.name, CANNOT_START, (error.problem,), "error"))
@@ -461,7 +488,8 @@ class Machine:
             hint = "" if code else ", but does not have expected_to_end = true"
             self._start_problems[service.name] = _with_output(program, f"ended with status {code}{hint}")
         if never_ready and not self._run_has_begun:
-            self._watcher.failed(self, _with_output(program, f"ended with status {code} before it was ready"))
+            problem = f"ended with status {code} before it was ready"
+            self._watcher.not_ready(self, program, _with_output(program, problem))
             return
         cause: Cause
         if finished:

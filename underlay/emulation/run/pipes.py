@@ -21,7 +21,7 @@ def shared_file(run: str, device: str, name: str) -> Path:
 
 
 def started_file(run: str) -> Path:
-    """The file that appears once the links are probed and the run's clock is set. Programs start earlier."""
+    """The file that appears at t = 0. Servers and an architecture's programs start earlier."""
     return state_directory() / run / "clock-started"
 
 

@@ -51,6 +51,7 @@ class Service:
         self.program = program
         self.name = plan.name
         self.state: State = "stopped"
+        self.has_run = False
         self.restarts = 0
         """The number of restarts by the restart policy. Restarts after faults do not count."""
         self._ready = Readiness(plan.ready_port) if plan.ready_port else plan.ready
@@ -75,6 +76,7 @@ class Service:
 
     def on_start(self) -> None:
         self._end_probe()
+        self.has_run = True
         self._started_s = monotonic()
         self._restart_s = _NEVER
         self.state = "starting" if self._ready else "ready"

@@ -1,8 +1,8 @@
 """The supervisor: builds the network and drives a run, as process 1 of the run's PID namespace.
 
-The order is: network, link emulator, brokers, programs, link verification, node processes, start at t = 0,
-faults and route changes, stop, merged trace. When the supervisor exits, the kernel kills all other processes
-of the run, which also removes its namespaces and interfaces.
+The order is: network, link emulator, link verification, brokers, servers, node processes, start at t = 0,
+the other programs, faults and route changes, stop, merged trace. When the supervisor exits, the kernel kills
+all other processes of the run, which also removes its namespaces and interfaces.
 
 The *runner* is the process that started the supervisor (`fabric`). A *live* network is a run of infinite
 duration. A *finding* is a sentence for the run's validity report (`verify.health`).
@@ -17,6 +17,7 @@ import sys
 import traceback
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
+from functools import partial
 from math import inf
 from pathlib import Path
 from typing import Any
@@ -48,6 +49,7 @@ from underlay.emulation.run.network_builder import addresses, build_network
 from underlay.emulation.run.outward import OutwardPort, OutwardRelay
 from underlay.emulation.run.pipes import started_file
 from underlay.emulation.run.priority import raise_priority
+from underlay.emulation.run.programs import Program
 from underlay.emulation.run.timed_logs import TimedLogs
 from underlay.emulation.run.trace_follower import TraceFollower
 from underlay.emulation.verify.health import CpuMonitor, assess_validity
@@ -71,6 +73,7 @@ from underlay.paths.routing import RoutedRun, Routing
 from underlay.paths.tcp import TcpTuning
 from underlay.plan import Plan
 from underlay.tracing.trace import NODES, Event, ProcessEnded, RunStarted, TraceWriter
+from underlay.wording import abridged_list
 
 FABRIC = "mininet"
 START_DELAY_S = 0.1
@@ -79,6 +82,7 @@ BOOT_TIMEOUT_S = 60.0
 STOP_TIMEOUT_S = 5.0
 ROOM_BYTES_MIN = 64 * 1024
 NOTICE_CHARS_MAX = 2000
+_NAMES_SHOWN = 5
 NEARLY_FINISHED_RATIO = 0.75
 """A late run that has got this far is not stopped, because its figures cost little more time."""
 
@@ -122,7 +126,9 @@ class Supervisor:
         self._machines: dict[str, Machine] = {}
         self._booting: dict[str, None] = {}
         self._findings: list[str] = []
-        self._problem: RunFailed | None = None
+        self._problem: RunFailed | InputError | None = None
+        self._is_open = False
+        """Whether the user has been told that the network is up."""
         self._stopped = False
         self._outward_problems: dict[str, None] = {}
         self._given_up_s: float | None = None
@@ -148,6 +154,7 @@ class Supervisor:
                 link_check = self._prepare(network)
                 t0_s = self._start_clock()
                 self._start_monitors(link_check)
+                self._start_programs_on_time()
                 self._open_to_user(network)
                 self._wait(self._over, t0_s + self._plan.duration_s)
                 for pidfd in self._emulator_pidfds:
@@ -248,11 +255,14 @@ class Supervisor:
     # ------------------------------------------------------------------------------------------------ booting
 
     def _prepare(self, network: Network) -> LinkVerification | None:
-        """Start the programs, probe the links if requested, and boot the nodes."""
+        """Probe the idle links if requested, start the brokers and servers, and boot the nodes."""
         control = ControlServer(self._journal.directory, self._answer)
         self._reactor.watch(control.fileno(), control.serve)
         if self._layout.shard_bytes_max is not None:
             rotate_logs(self._layout.logs, self._layout.shard_bytes_max, self._reactor)
+        link_check = None
+        if self._options.verify:
+            link_check = self._emulator.verify_links(self._plan.network, network)
         if self._options.pcap:
             self._layout.captures.mkdir()
             self._emulator.capture(self._layout.captures)
@@ -265,9 +275,6 @@ class Supervisor:
 
         self._boot(self._machines, power_on)
         self._boot(self._machines, start_programs, timeout_s=inf)  # Each program has its own timeout.
-        link_check = None
-        if self._options.verify:
-            link_check = self._emulator.verify_links(self._plan.network, network)
         if self._plan.duration_s < inf:
             raise_priority(self._groups)
         self._boot_nodes()
@@ -313,11 +320,24 @@ class Supervisor:
             run = WatchedRun(self._state, self.t, self.at, self._failures.schedule, self.write)
             TraceFollower(self._layout.shards, self._plan.watcher(run)).follow(run)
         self._failures.start()
-        started_file(self._journal.directory.name).touch()
         return self._t0_s
 
+    def _start_programs_on_time(self) -> None:
+        """Schedule each program's `start_s`, and return once those of t = 0 have started.
+
+        The faults are already scheduled, so a program finds those of its starting time in force.
+        """
+        self.at(0.0, started_file(self._journal.directory.name).touch)
+        for machine in self._machines.values():
+            for program in machine.programs:
+                if program.plan.start_s is not None:
+                    self.at(program.plan.start_s, partial(machine.start_on_time, program.plan.name))
+        started: list[bool] = []
+        self.at(0.0, lambda: started.append(True))
+        self._wait(lambda: bool(started) or self._over(), inf)
+
     def _wait(self, condition: Callable[[], bool], deadline_s: float) -> bool:
-        """Handle events until the condition holds. Returns False at the deadline. Raises RunFailed."""
+        """Handle events until the condition holds. Returns False at the deadline. Raises any problem."""
         done = self._reactor.run(lambda: self._problem is not None or condition(), deadline_s)
         if self._problem is not None:
             raise self._problem
@@ -447,9 +467,24 @@ class Supervisor:
         elif self._problem is None:
             self._problem = RunFailed(f"{machine.name}: {problem}")
 
+    def not_ready(self, machine: Machine, program: Program, problem: str) -> None:
+        waiting = dict.fromkeys(name for other in self._machines.values() for name in other.waiting)
+        if waiting and not program.built_in and self._t0_s is None:
+            names = abridged_list(list(waiting), _NAMES_SHOWN)
+            problem += (
+                f"\nNot started yet: {names}. Only programs with `ready` and no `start_s` start before the "
+                "clock. If this one needs another, give that a `ready` too."
+            )
+        self.failed(machine, problem)
+
+    def cannot_start(self, error: InputError) -> None:
+        """Fail the run, unless it is a live network that is already in use."""
+        if self._plan.duration_s < inf or not self._is_open:
+            self._problem = self._problem or error
+
     def ended(self, machine: Machine, event: ProcessEnded) -> None:
         """Record the exit of a process, and fail either its device or the run."""
-        if self._stopped:
+        if self._stopped or self._problem is not None:
             return
         self.write(event, machine.name)
         if event.cause == "finished":
@@ -486,6 +521,7 @@ class Supervisor:
     # -------------------------------------------------------------------------------------------- the outside
 
     def _open_to_user(self, network: Network) -> None:
+        self._is_open = True
         self._channel.send(msgspec.json.encode(Started()))
         if self._failures.unenforced_limits:
             self._notify(self._failures.unenforced_limits)

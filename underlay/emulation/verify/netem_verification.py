@@ -67,7 +67,9 @@ class Dropped(msgspec.Struct, frozen=True):
 
 def verify_links(netem: Netem, graph: Graph) -> LinkVerification:
     """Probe all directions concurrently, in under 15 s. Call this before `netem.start`."""
-    return measure_with_retry(lambda attempt: _measure(netem, graph, attempt))
+    result = measure_with_retry(lambda attempt: _measure(netem, graph, attempt))
+    netem.end_probing()
+    return result
 
 
 def verify_run(

@@ -108,7 +108,9 @@ def verify_links(ether: Ether, network: Network, points: Sequence[ProbePoint]) -
     Call this before `ether.start`, which resets the models and their random streams. Other traffic during
     probing is taken into account.
     """
-    return measure_with_retry(lambda attempt: _measure(ether, network, points, attempt))
+    result = measure_with_retry(lambda attempt: _measure(ether, network, points, attempt))
+    ether.end_probing()
+    return result
 
 
 def measure_with_retry(measure: Callable[[int], LinkVerification]) -> LinkVerification:

@@ -173,13 +173,13 @@ def test_flows_agree_with_iperf3(run):
     """Four equal links carry our two flows and iperf3's two. The links' rate decides all results."""
     programs = []
     for device, port, options in (("cam3", 5301, "-u -b 3M -l 1400"), ("cam4", 5302, "")):
-        wait = 'until [ -e "$BIRDHOUSE_STARTED" ]; do sleep 0.1; done'
-        for name, host, command in (
-            (f"server-{device}", "hub", f"iperf3 -s -1 -J -B {{ip}} -p {port}"),
-            ("client", device, f"{wait}; iperf3 -c hub -p {port} -t 13 {options}"),
+        listens = {"command": ["sh", "-c", f"ss -ltn | grep -q :{port}"]}  # A connection would end `-1`.
+        for name, host, command, keys in (
+            (f"server-{device}", "hub", f"iperf3 -s -1 -J -B {{ip}} -p {port}", {"ready": listens}),
+            ("client", device, f"iperf3 -c hub -p {port} -t 13 {options}", {}),
         ):
             programs.append(
-                {"name": name, "devices": host, "argv": ["sh", "-c", command], "expected_to_end": True}
+                {"name": name, "devices": host, "argv": command.split(), "expected_to_end": True, **keys}
             )
     result = run(
         FLOOD, TCP | {"source": "cam2"}, program=programs, fabric="mininet", duration_s=18, deadline_s=6

@@ -43,6 +43,7 @@ def endpoints(spec, ports=None):
         ('ready = { port = 80, log = "up" }', "ready", "exactly one"),
         ("ready = { port = 80, timeout = 1 }", "ready.timeout", "timeout_s"),
         ('restart = "on_failure"', "restart", "on-failure"),
+        ("start_s = 100000", "start_s", "after the end of the run"),
         ("restart = true", "restart", "no, on-failure"),
     ],
 )
@@ -50,6 +51,21 @@ def test_an_invalid_key_is_named(keys, key, text):
     with pytest.raises(InputError, match=text) as caught:
         spec_with(keys)
     assert caught.value.key == f"program[0].{key}"
+
+
+@pytest.mark.parametrize("network", ['shape = "plain"', 'shape = "custom", hub = "a"'])
+def test_a_program_must_start_before_the_end_of_the_run(network):
+    text = f"""
+        duration_s = 30
+        network = {{ {network} }}
+        link = [{{ between = ["a", "b"] }}]
+        program = [{{ name = "late", devices = "a", argv = ["true"], start_s = 30 }}]
+    """
+    with pytest.raises(InputError, match="30 s is after the end of the run") as caught:
+        parse_spec(text)
+    assert caught.value.key == "program[0].start_s"
+    assert parse_spec(text.replace("start_s = 30", "start_s = 29.9")).program[0].start_s == 29.9
+    assert parse_spec(text, unending=True).program[0].start_s == 30
 
 
 def test_each_port_of_each_device_is_an_endpoint_that_can_be_moved():

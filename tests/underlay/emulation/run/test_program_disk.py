@@ -147,7 +147,7 @@ def test_a_killed_network_frees_its_disk_and_the_next_one_finds_the_data(kept):
 
 @pytest.mark.slow
 def test_a_measured_run_loses_writes_only_on_request(kept):
-    script = 'echo found; until [ -e "$BIRDHOUSE_STARTED" ]; do sleep 0.01; done; "$@"; exec sleep 999'
+    script = 'echo found; "$@"; exec sleep 999'
     writer = {"argv": ["sh", "-c", script, "sh", sys.executable, "-c", WRITE, "{dir}", "a"]}
     spec = spec_of(
         writer | {"name": "own", "lose_unsynced_writes": True},
