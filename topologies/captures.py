@@ -1,7 +1,8 @@
 """Splits the captured bytes on air by protocol and checks them against the ether's counters.
 
 Frames lost on the link count, because they were transmitted. Frames marked `queue full` or `cut by a fault`
-do not. On a channel with collisions a packet counts once, however often the radio repeated it.
+do not, and neither do those from before the clock, when the counters start. On a channel with collisions a
+packet counts once, however often the radio repeated it.
 
 Every byte is attributed once:
 - MQTT by control packet type, after TCP reassembly. Repeated bytes are `tcp retransmission`; headers and
@@ -25,7 +26,7 @@ from topologies.metrics.ledger.reachability import spec_of
 from topologies.packets import frames
 from underlay import ipv6
 from underlay.errors import InputError
-from underlay.run_files import capture_files
+from underlay.run_files import BEFORE_THE_CLOCK, capture_files
 from underlay.tracing.trace import read_trace
 from underlay.wording import size
 
@@ -49,6 +50,9 @@ _MQTT_TYPES = (
     "reserved", "CONNECT", "CONNACK", "PUBLISH", "PUBACK", "PUBREC", "PUBREL", "PUBCOMP", "SUBSCRIBE",
     "SUBACK", "UNSUBSCRIBE", "UNSUBACK", "PINGREQ", "PINGRESP", "DISCONNECT", "AUTH",
 )  # fmt: skip
+
+
+_Streams = dict[tuple[str, bytes, bytes], "_MqttStream"]
 
 
 class Direction(msgspec.Struct, frozen=True):
@@ -97,7 +101,10 @@ def analyse(folder: Path) -> CaptureAnalysis:
     file_of = capture_files(link.name for link in manifest.links)
     links = {file_of[link.name]: link for link in manifest.links}
     names = {port: name for name, port in manifest.ports.items()}
-    counter = _ProtocolCounter(names)
+    streams: _Streams = {}
+    counter = _ProtocolCounter(names, streams)
+    # A connection may open before the clock, and its reassembly needs those segments too.
+    uncounted = _ProtocolCounter(names, streams)
     captured: dict[tuple[str, str], _Traffic] = defaultdict(_Traffic)
     for file in files:
         link = links[file.name]
@@ -105,12 +112,15 @@ def analyse(folder: Path) -> CaptureAnalysis:
             if frame.comment.startswith(_NOT_TRANSMITTED):
                 continue
             packet = memoryview(frame.data)[_ETHERNET_BYTES:]
+            ethertype = int.from_bytes(frame.data[12:14])
+            if frame.comment.startswith(BEFORE_THE_CLOCK):
+                uncounted.packet(link.name, ethertype, packet)
+                continue
             framing = _framing_bytes(link, frame.data)
             total = captured[link.name, frame.source]
             total.frames += 1
             total.size_bytes += len(packet) + framing
             counter.bytes["link framing"] += framing
-            ethertype = int.from_bytes(frame.data[12:14])
             counter.packet(link.name, ethertype, packet)
     analysis = CaptureAnalysis(
         by_protocol=dict(counter.bytes.most_common()),
@@ -191,11 +201,11 @@ def _ip_parts(ethertype: int, packet: memoryview) -> tuple[int | None, bytes, me
 class _ProtocolCounter:
     """Attributes the bytes of packets, with the state that TCP reassembly needs."""
 
-    def __init__(self, names: dict[int, str]) -> None:
+    def __init__(self, names: dict[int, str], streams: _Streams) -> None:
         self.bytes: Counter[str] = Counter()
         self.messages: Counter[str] = Counter()
         self._names = names
-        self._streams: dict[tuple[str, bytes, bytes], _MqttStream] = {}
+        self._streams = streams
 
     def packet(self, medium: str, ethertype: int, packet: memoryview) -> None:
         if ethertype == _ETHERTYPE_ARP:

@@ -11,6 +11,8 @@ from underlay.support.file_names import file_names
 
 STORE = "store"
 """The disk of a device's nodes, in the device's folder."""
+BEFORE_THE_CLOCK = "before the clock"
+"""Begins the comment of a frame that an experiment captured before t = 0."""
 
 
 def capture_files(media: Iterable[str]) -> dict[str, str]:

@@ -2,6 +2,7 @@
 
 Each frame is written once, with the experiment's time of day at which the ether read it. A lost frame has the
 reason as its comment (`frame.comment` in Wireshark). Each sender is an interface, named like `cam1 -> hub`.
+In an experiment, the comment of a frame from before t = 0 begins with `BEFORE_THE_CLOCK`.
 
 Source: IETF draft-ietf-opsawg-pcapng (section, interface description and enhanced packet blocks).
 """
@@ -16,7 +17,7 @@ from typing import BinaryIO
 from underlay.emulation.ether.hops import Media, Outcome, Tap
 from underlay.kernel.dilation import monotonic, unix_s
 from underlay.links.link import ASLEEP, COLLIDED, CUT, LOST, QUEUE_FULL
-from underlay.run_files import capture_files
+from underlay.run_files import BEFORE_THE_CLOCK, capture_files
 
 FLUSH_BYTES = 1 << 18
 """Buffer size, large so that the ether rarely waits for the disk."""
@@ -78,10 +79,15 @@ class FrameCapture:
                 self._outputs_by_fd[tap.fd] = (writer, interface)
         self.flush()
 
-    def frame(self, tap: Tap, frame: bytes, read_s: float, outcomes: Sequence[Outcome]) -> None:
+    def frame(
+        self, tap: Tap, frame: bytes, read_s: float, outcomes: Sequence[Outcome], is_early: bool
+    ) -> None:
         """Record a frame with its read time and outcomes."""
         writer, interface = self._outputs_by_fd[tap.fd]
-        writer.frame(interface, self._epoch_ns + int(read_s * 1e9), frame, _comment(outcomes))
+        comment = _comment(outcomes)
+        if is_early:
+            comment = f"{BEFORE_THE_CLOCK}; {comment}" if comment else BEFORE_THE_CLOCK
+        writer.frame(interface, self._epoch_ns + int(read_s * 1e9), frame, comment)
         if not self._buffered:
             writer.flush()
 

@@ -289,11 +289,10 @@ class EtherProcess:
         self._loop.observer = self._observe if watching else None
 
     def _observe(self, tap: Tap, frame: bytes, read_s: float, outcomes: Sequence[Outcome]) -> None:
-        # Programs send before the clock starts. A live test must see those frames. An experiment leaves them
-        # out, because its captures are checked against counters that begin with the clock.
-        may_capture = self._live or self._t0_s is not None
-        if self._capture is not None and may_capture:
-            self._capture.frame(tap, frame, read_s, outcomes)
+        if self._capture is not None:
+            # An experiment's captures are checked against counters that begin with the clock.
+            is_early = self._t0_s is None and not self._live
+            self._capture.frame(tap, frame, read_s, outcomes, is_early)
         if self._probes is not None:
             is_probe = frame[12:14] == PROBE_ETHERTYPE
             if is_probe:
