@@ -222,6 +222,8 @@ class Plan(msgspec.Struct, frozen=True):
     """Devices by role (`hub`, `cache`), as host names and for faults injected while the network is up."""
     watcher: Watcher | None = None
     """Adds faults that depend on what happens in the run."""
+    watched_texts: tuple[str, ...] = ()
+    """The watcher is told when a user's program prints one of these."""
     stations: Mapping[str, str] = {}
     """The first access point of each device that roams."""
     describe_message: Describe | None = None

@@ -11,11 +11,12 @@ from typing import TYPE_CHECKING, Protocol
 
 from kv.node_names import CONTROLLER
 from topologies.network.topology import Topology
+from topologies.spec.architectures.program import PROGRAM
 from topologies.spec.model import Spec
 from topologies.spec.tables.faults import Condition
 from underlay.errors import InputError, unknown
 from underlay.faults import TimedFault
-from underlay.faults.watching import WatchedRun
+from underlay.faults.watching import PRINTED, WatchedRun
 from underlay.power.sun import Sun
 from underlay.tracing.trace import NODES, Event, Record
 
@@ -111,6 +112,9 @@ def check_condition(when: Condition, experiment: Watched) -> None:
         events = watchable_events()
         if when.event not in events:
             raise unknown("event", when.event, events, "when.event")
+    if when.log is not None and not _has_programs(experiment.spec):
+        hint = 'add a [[program]], or a variant with of = "program"'
+        raise InputError("the spec has no program that could print it", key="when.log", hint=hint)
     needs_some_subscribers = when.have_data_ratio is not None and when.have_data_ratio < 1
     if needs_some_subscribers and len(experiment.subscribers) == 1:
         hint = 'set subscribers = "all", or count observations with { event = "stored", nth = 100 }'
@@ -126,6 +130,8 @@ def watchable_events() -> list[str]:
 
 
 def handlers_of(when: Condition, watch: Watch) -> Handlers:
+    if when.log is not None:
+        return _log(watch, when.log)
     if when.have_data_ratio is not None:
         return _have_data(watch, when.have_data_ratio)
     if when.queue_bytes is not None:
@@ -174,6 +180,40 @@ def _leader(watch: Watch, wanted_group: str | None) -> Handlers:
         "fault-applied": failed,
         "process-ended": failed,
     }
+
+
+def _log(watch: Watch, text: str) -> Handlers:
+    """Fire at `from_s` for the device that printed the text last, and then for each one that prints it."""
+    last: str | None = None
+    armed = False
+
+    def report() -> None:
+        forget_if_down()
+        if armed and last is not None:
+            watch.fire(last, f"{last} printed {text!r}")
+
+    def arm() -> None:
+        nonlocal armed
+        armed = True
+        report()
+
+    def printed(record: Record) -> None:
+        nonlocal last
+        if record["text"] == text and record["device"] in watch.devices:
+            last = record["device"]
+            report()
+
+    def forget_if_down() -> None:
+        nonlocal last
+        if last is not None and not watch.run.state.powered(last):
+            last = None
+
+    watch.run.at(watch.from_s, arm)
+    return {PRINTED: printed, "fault-applied": lambda _: forget_if_down()}
+
+
+def _has_programs(spec: Spec) -> bool:
+    return bool(spec.program) or any(variant.of == PROGRAM for variant in spec.variant.values())
 
 
 def _have_data(watch: Watch, ratio: float) -> Handlers:

@@ -41,6 +41,11 @@ def watcher_of(experiment: Watched) -> Watcher | None:
     return partial(_watch, experiment)
 
 
+def watched_texts(spec: Spec) -> tuple[str, ...]:
+    """The texts of `when.log`, each once."""
+    return tuple(dict.fromkeys(fault.when.log for fault in spec.fault if fault.when and fault.when.log))
+
+
 def describe_triggers(spec: Spec) -> tuple[str, ...]:
     """A line for each table whose faults depend on the run."""
     tables = fault_tables(spec)

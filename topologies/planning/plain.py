@@ -8,7 +8,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from topologies.faults.timeline import timeline
-from topologies.faults.triggers import watcher_of
+from topologies.faults.triggers import watched_texts, watcher_of
 from topologies.network.plain import plain_topology
 from topologies.network.topology import Topology
 from topologies.planning.common_nodes import spec_programs
@@ -66,6 +66,7 @@ def plain_plan(experiment: Experiment) -> Plan:
         route_convergence_s=None,
         tcp=experiment.spec.tcp.config(),
         watcher=watcher_of(experiment),
+        watched_texts=watched_texts(experiment.spec),
         plain=True,
     )
 

@@ -15,7 +15,7 @@ from gateway.ingest.share import NODE as SHARE
 from gateway.ingest.share import PORT as SHARE_PORT
 from gateway.ingest.share import Share
 from topologies.encoded_observations import observations_in
-from topologies.faults.triggers import watcher_of
+from topologies.faults.triggers import watched_texts, watcher_of
 from topologies.planning.architectures import Deployment
 from topologies.planning.common_nodes import client_of, workload
 from topologies.planning.experiment import SINK, Experiment
@@ -81,6 +81,7 @@ def build_plan(experiment: Experiment) -> Plan:
         frame_class=deployed.frame_class,
         aliases=topology.aliases,
         watcher=watcher_of(experiment),
+        watched_texts=watched_texts(experiment.spec),
         describe_message=describe_message,
         usage_grid=usage_grid(experiment),
         subscribers=tuple(subscriber_groups),

@@ -13,6 +13,9 @@ from underlay.faults import TimedFault
 from underlay.faults.state import NetworkState
 from underlay.tracing.trace import Event, Record
 
+PRINTED = "program-printed"
+"""Tells a watcher that a program has printed one of `Plan.watched_texts`. It has only `device` and `text`."""
+
 
 class WatchedRun(NamedTuple):
     """What a fabric offers to a watcher. Times are seconds since the run's start."""

@@ -57,12 +57,14 @@ class FaultKeys(Table, frozen=True, kw_only=True):
 
 
 class Condition(Table, frozen=True, kw_only=True):
-    """What a fault waits for: one of `leader`, `have_data_ratio`, `queue_bytes`, `backlog` and `event`."""
+    """What a fault waits for: `leader`, `log`, `have_data_ratio`, `queue_bytes`, `backlog` or `event`."""
 
     leader: Globs | None = None
     """One of these devices is or becomes leader or primary in the storage tier."""
     group: str | None = None
     """For `leader`: the replica group. Default: any."""
+    log: Annotated[str, msgspec.Meta(min_length=1)] | None = None
+    """A program prints this text, which is not a pattern. At `at_s`: the device that printed it last."""
     have_data_ratio: Annotated[float, msgspec.Meta(gt=0, le=1)] | None = None
     """An observation has reached this share of the subscribers."""
     queue_bytes: Annotated[int, msgspec.Meta(ge=0)] | None = None

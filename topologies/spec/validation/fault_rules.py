@@ -20,7 +20,7 @@ from underlay.faults.services import SERVICES
 
 FAULT_LISTS = ("fault", "random_fault", "cascade")
 TARGET_KEYS = ("device", "devices", "site", "between", "groups")
-_CONDITIONS = ("leader", "have_data_ratio", "queue_bytes", "backlog", "event")
+_CONDITIONS = ("leader", "log", "have_data_ratio", "queue_bytes", "backlog", "event")
 _LOAD_LIMITS = ("capacity_kbps", "tolerance_ratio", "wear_bytes")
 _CAUSES = ("mtbf_s", "infant_ratio", "wear_out_s")
 

@@ -40,6 +40,7 @@ _SPEC_KEYS = (
     *("site", "fault", "random_fault"),
 )
 _DEVICE_KEYS = ("devices", "cpu_share", "memory_mb")
+_CONDITION_KEYS = ("log", "queue_bytes", "event", "nth", "on")
 
 
 def with_own_names(spec: Spec) -> Spec:
@@ -144,7 +145,8 @@ def _inapplicable_keys(spec: Spec) -> Iterator[tuple[str, str]]:
             yield f"device[{n}].{key}", "its hosts take cpu_share and memory_mb"
     for n, fault in enumerate(spec.fault):
         if fault.when is not None:
-            yield f"fault[{n}].when", "use at_s, or `wait_for` and `fault` in the test"
+            for key in _other_keys(fault.when, _CONDITION_KEYS):
+                yield f"fault[{n}].when.{key}", 'wait for a program\'s output with when = { log = "TEXT" }'
 
 
 def _other_keys(table: msgspec.Struct, allowed: Collection[str]) -> Iterator[str]:

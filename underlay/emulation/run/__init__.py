@@ -6,7 +6,8 @@ Start at `fabric`, which starts the `supervisor` and waits for its `messages`.
 - Who starts and stops a device's processes? `machine`, `assembly`, `nodes_process`, `programs`, `processor`
 - When is a program ready, and when does it restart? `service`, `readiness`
 - Where do its input and output go? `pipes`, `timed_logs`. `log_search` finds a text there
-- How is a fault carried out? `failures`, and `medium` for links. `trace_follower` feeds the triggers
+- How is a fault carried out? `failures`, and `medium` for links
+- What feeds the triggers? `trace_follower`, `log_follower`
 - Does a fault reach a program, and how? `reach`, `program_faults`, `program_clock`, `sync_delay`
 - How does a program lose its unsynced writes? `program_disk`
 - Who may write to its folder? `program_access`, `ownership`

@@ -42,6 +42,7 @@ from underlay.emulation.run.failures import Failures
 from underlay.emulation.run.forwarding import PortForward, forward
 from underlay.emulation.run.layout import Layout
 from underlay.emulation.run.link_emulators import LinkEmulator
+from underlay.emulation.run.log_follower import LogFollower
 from underlay.emulation.run.machine import Machine
 from underlay.emulation.run.medium import Medium, hop_counts
 from underlay.emulation.run.messages import Ended, Notice, Started
@@ -227,6 +228,8 @@ class Supervisor:
                 self._timed_logs,
             )
             self._machines = assembly.machines(network, self._reactor, self, self._findings)
+            programs = {name: machine.programs for name, machine in self._machines.items()}
+            self._log_follower = LogFollower(programs, self._plan.watched_texts, self._reactor)
             self._add_outward_relays()
             self._attach_emulator(network, routes)
             self._silence_idle_media()
@@ -318,7 +321,9 @@ class Supervisor:
             self._failures.schedule(timed)
         if self._plan.watcher is not None:
             run = WatchedRun(self._state, self.t, self.at, self._failures.schedule, self.write)
-            TraceFollower(self._layout.shards, self._plan.watcher(run)).follow(run)
+            readers = self._plan.watcher(run)
+            self._log_follower.report_to(readers)
+            TraceFollower(self._layout.shards, readers).follow(run)
         self._failures.start()
         return self._t0_s
 

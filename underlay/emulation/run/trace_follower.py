@@ -19,6 +19,11 @@ _CPU_RATIO_MAX = 0.1
 """With many devices, polls become rarer so that they take at most this share of a core."""
 
 
+def pause_after(cpu_s: float) -> float:
+    """The time until the next poll, after one that took `cpu_s`."""
+    return max(POLL_S, cpu_s / _CPU_RATIO_MAX / factor())
+
+
 class TraceFollower:
     """Passes each new record of the wanted events to its readers, once and in order of time."""
 
@@ -35,9 +40,7 @@ class TraceFollower:
         """Poll now, and until the run ends."""
         began_s = process_time()
         self.poll(run.now())
-        cpu_s = process_time() - began_s
-        pause_s = max(POLL_S, cpu_s / _CPU_RATIO_MAX / factor())
-        run.at(run.now() + pause_s, lambda: self.follow(run))
+        run.at(run.now() + pause_after(process_time() - began_s), lambda: self.follow(run))
 
     def poll(self, now_s: float) -> None:
         """Pass the new records up to `now_s` to their readers.
