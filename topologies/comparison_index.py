@@ -9,6 +9,7 @@ from typing import Any
 
 import msgspec
 
+from topologies.formats import short_key
 from topologies.rules.reports import INCOMPLETE_COMPARISON
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
@@ -69,7 +70,6 @@ def settings_label(settings: Mapping[str, Any]) -> list[str]:
     """A word such as `loss_ratio=0.1` for each setting. Different settings can have the same words."""
     parts: list[str] = []
     for key, value in settings.items():
-        _, _, short_key = key.rpartition(".")
         word = re.sub(r"[^\w.-]", "_", str(value))
-        parts.append(f"{short_key}={word}")
+        parts.append(f"{short_key(key)}={word}")
     return parts

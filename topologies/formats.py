@@ -198,6 +198,16 @@ def dollars(value_usd: float) -> str:
     return f"${value_usd:.2f}" if value_usd >= 0.1 else f"${value_usd:.3f}"
 
 
+def short_key(key: str) -> str:
+    """The last part of a dotted key. An index keeps the name of its list.
+
+    >>> short_key("link.0.delay_ms"), short_key("program.ping.argv.2")
+    ('delay_ms', 'argv.2')
+    """
+    parts = key.split(".")
+    return ".".join(parts[-2:]) if parts[-1].isdigit() else parts[-1]
+
+
 def plain(value: float) -> str:
     """Format a number without a unit."""
     return f"{value:.2f}" if abs(value) < 10 else f"{value:.1f}"

@@ -12,7 +12,7 @@ import msgspec
 from topologies import comparison_index
 from topologies.comparison_index import CaseRecord as CaseRecord  # noqa: PLC0414
 from topologies.explaining.why import Why
-from topologies.formats import csv_text
+from topologies.formats import csv_text, short_key
 from topologies.manifest import Manifest
 from topologies.metrics import Summary, SurvivalCurve, read_summary
 from topologies.metrics.survivability import survivability
@@ -328,8 +328,7 @@ def setting_labels(settings: Mapping[str, Any]) -> list[str]:
         if isinstance(value, str):
             labels.append(value)
         else:
-            _, _, short_key = key.rpartition(".")
-            labels.append(f"{short_key}={value}")
+            labels.append(f"{short_key(key)}={value}")
     return labels
 
 

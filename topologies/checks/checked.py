@@ -119,7 +119,7 @@ def check_rows(checked: Checked) -> list[tuple[str, Sequence[str]]]:
         return [(heading, lines) for heading, lines in _plain_rows(checked).items() if lines]
     code_heading = "executed" if checked.executed else "not executed"
     rows: dict[str, Sequence[str]] = {
-        "architectures": [", ".join(checked.architectures)],
+        "architectures": [", ".join(checked.architectures)] if checked.architectures else [],
         code_heading: [str(code) for code in checked.code],
         "not checked": checked.unchecked,
     }
@@ -199,6 +199,7 @@ def _plain_rows(checked: Checked) -> dict[str, Sequence[str]]:
         "network": [f"plain; {size}"],
         "hosts": [_listed(list(checked.hosts))],
         "links": link_lines(checked.link_groups),
+        "not used": checked.left,
         "length": [run_time(checked.duration_s)] if checked.duration_s else [],
         "figures": [", ".join(checked.own_figures)] if checked.own_figures else [],
         "faults": _fault_lines(checked),

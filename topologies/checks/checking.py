@@ -73,10 +73,6 @@ def check_spec(
     loaded = msgspec.structs.replace(loaded, architectures=source.architectures or loaded.architectures)
     if output:
         check_not_an_input(Path(output), loaded, path.parent)
-    if loaded.is_plain:
-        with all_errors_of(loaded, path):
-            experiment = build_experiment(loaded, loaded.architectures[0], path.parent)
-            return _check_plain(experiment, path, draw), experiment.topology
     code = code_of(loaded)
     topology: Topology | None
     if execute:
@@ -95,7 +91,7 @@ def check_spec(
         executed=execute and bool(code),
         duration_s=loaded.duration_s,
         counted_s=loaded.counted_s,
-        deadline_s=loaded.deadline_s,
+        deadline_s=None if loaded.is_plain else loaded.deadline_s,
         own_figures=loaded.own_figures,
         mininet_duration_s=_mininet_duration_s(loaded, source, settings),
     )
@@ -135,10 +131,7 @@ def _check_plain(experiment: Experiment, path: Path, draw: Draw | None) -> Check
         diagnostics=diagnostics,
         hosts=tuple(topology.roles),
         triggers=describe_triggers(spec),
-        duration_s=spec.duration_s,
-        counted_s=spec.counted_s,
-        mininet_duration_s=spec.duration_s,
-        own_figures=spec.own_figures,
+        left=topology.provenance.left,
         link_groups=link_groups(topology),
     )
 
@@ -148,7 +141,7 @@ def _check_without_code(spec: Spec, path: Path, draw: Draw | None) -> tuple[Chec
 
     code = code_of(spec)
     with errors_in_file(path):
-        spec_without_code = without_code(spec, path.parent)
+        spec_without_code = spec if spec.is_plain else without_code(spec, path.parent)
     topology = None
     if not any(piece.kind == "mininet-script" for piece in code):
         checked, topology = _check_plans(spec_without_code, path, draw)
@@ -172,14 +165,16 @@ def _check_without_code(spec: Spec, path: Path, draw: Draw | None) -> tuple[Chec
         problem = "the network cannot be drawn without executing its script"
         raise InputError(problem, file=path, key="network.file", hint="leave out --plot or --no-exec")
     unchecked = tuple(map(unchecked_without, code))
-    return msgspec.structs.replace(
-        checked, architectures=tuple(spec.architectures), unchecked=unchecked
-    ), topology
+    architectures = () if spec.is_plain else tuple(spec.architectures)
+    return msgspec.structs.replace(checked, architectures=architectures, unchecked=unchecked), topology
 
 
 def _check_plans(loaded: Spec, path: Path, draw: Draw | None) -> tuple[Checked, Topology]:
     with all_errors_of(loaded, path):
         topology = build_topology(loaded, path.parent)
+        if loaded.is_plain:
+            plain = build_experiment(loaded, loaded.architectures[0], path.parent, topology)
+            return _check_plain(plain, path, draw), topology
         experiments = [build_experiment(loaded, name, path.parent, topology) for name in loaded.architectures]
         for experiment in experiments:
             allowed_factors(loaded, build_plan(experiment))

@@ -50,6 +50,11 @@ def why(folder: Path, subject: str | None = None, *, test: bool = False, trust: 
     """Explain a run, or only `subject`: a device or an observation's id. Raises InputError."""
     analysis = DeliveryAnalysis(TraceData.of(folder))
     manifest = analysis.trace.manifest
+    if not manifest.sink:
+        problem = "a plain network has no readings whose delivery could be explained"
+        raise InputError(
+            problem, file=folder, hint="`birdhouse report` shows what each fault did to the figures"
+        )
     use = StoreUse(analysis)
     device, observation_id = _parse_subject(analysis, subject)
     is_source = device in analysis.trace.counted.sources

@@ -7,7 +7,6 @@ from pathlib import Path
 from topologies.manifest import Manifest
 from topologies.spec.model import Spec
 from topologies.spec.reader import load_spec
-from topologies.spec.shapes import NetworkFile
 from topologies.spec.tables.protocols import PROTOCOL
 from topologies.spec.variants import options_of
 from underlay.errors import InputError
@@ -26,9 +25,8 @@ def code_to_replay(folder: Path, manifest: Manifest) -> str:
 
 def needed_code(spec: Spec, architecture: str) -> str:
     """The user's Python code that the architecture needs, in words. Empty if there is none."""
-    network = spec.network.file if isinstance(spec.network, NetworkFile) else ""
     jobs = [job.job for job in spec.job]
-    code = [name for name in (network, *jobs) if ".py" in name.lower()]
+    code = [name for name in (spec.network_file, *jobs) if ".py" in name.lower()]
     base_architecture, _ = options_of(spec, architecture)
     if base_architecture == PROTOCOL:
         code.insert(0, "its stored protocol")

@@ -17,7 +17,6 @@ from topologies.schedule import RunSchedule
 from topologies.spec.model import Spec
 from topologies.spec.network_copy import with_copy_found
 from topologies.spec.reader import is_time_lapse, load_spec, report_other_model, to_toml
-from topologies.spec.shapes import NetworkFile
 from topologies.spec.stored import HEADER
 from topologies.spec.tables.faults import FaultSettings
 from topologies.study_folders import refuse_study
@@ -91,7 +90,7 @@ def _without_defaults(spec: Spec) -> str:
     if not is_time_lapse(spec):
         defaults["replay_speed"] = 1.0
     # Always write `links` here, because omitting a profile selects the network file's own values.
-    if isinstance(spec.network, NetworkFile):
+    if spec.network_file:
         del defaults["links"]
     return HEADER + tomli_w.dumps({key: value for key, value in keys.items() if value != defaults.get(key)})
 

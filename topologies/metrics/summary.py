@@ -421,7 +421,7 @@ def summary_of(trace: TraceData) -> Summary:
         disk_losses=disk_losses(trace),
         dead_letters=dict(sorted(Counter(trace.dead_letters.values()).items())),
         roaming=analysis.roaming,
-        verdict=judge(analysis, use, flows, viewers),
+        verdict=judge(analysis, use, flows, viewers, in_trace),
         viewers=viewers,
         flows=flows,
         clients=use.clients,

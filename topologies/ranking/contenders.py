@@ -15,7 +15,7 @@ from statistics import fmean
 from typing import Any, NamedTuple
 
 from topologies import figures
-from topologies.formats import count, percent
+from topologies.formats import count, percent, short_key
 from topologies.statistics.estimates import Estimate, mean_of
 from underlay.radio.path_loss import GroundModel
 from underlay.wording import size
@@ -413,11 +413,11 @@ def label(run: RunRow, keys: Sequence[str], taken: Collection[str] = ()) -> str:
     >>> label(RunRow("star", {"storage.kind": "paxos", "storage.hosts": 3}, 1, 1.0, {}), ["storage.hosts"])
     'hosts=3'
     """
-    endings = Counter(key.split(".")[-1] for key in run.settings)
+    endings = Counter(short_key(key) for key in run.settings)
     parts = []
     for key in keys:
         value = run.settings.get(key)
-        ending = key.split(".")[-1]
+        ending = short_key(key)
         if endings[ending] > 1:
             parts.append(f"{key}={value}")
         elif isinstance(value, str) and value not in taken:

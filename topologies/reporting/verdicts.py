@@ -27,6 +27,7 @@ CHECK_TITLES = {
     "viewers_unanswered": "Viewers answered",
     "unfinished": "Changes finished",
     "flow_loss": "Flows carried",
+    "figures_missing": "Figures have samples",
     "job_incomplete": "Jobs complete",
     "over_budget": "Airtime lasts",
     "overloaded": "No overload",

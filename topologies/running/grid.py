@@ -21,6 +21,7 @@ from msgspec.structs import replace
 
 from topologies.arguments import single
 from topologies.faults.victims import FailureSet, candidates, check_kill, failure_sets
+from topologies.formats import short_key
 from topologies.network.topology import Topology, build_topology
 from topologies.planning.building import build_experiment
 from topologies.planning.experiment import Experiment
@@ -60,7 +61,7 @@ class Condition(msgspec.Struct, frozen=True):
         if self.k is not None:
             values["k"] = self.k
         # A key is shortened to its last part, unless another key ends in the same way.
-        endings = [key.split(".")[-1] for key in values]
+        endings = [short_key(key) for key in values]
         parts: list[str] = []
         for key, ending in zip(values, endings, strict=True):
             if key not in without:

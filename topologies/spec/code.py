@@ -3,18 +3,17 @@
 from __future__ import annotations
 
 from topologies.spec.model import Spec
-from topologies.spec.shapes import NetworkFile
 from topologies.user_code import Code
 
 
 def code_of(spec: Spec) -> tuple[Code, ...]:
     """The code that the spec's architectures need. Ready-made jobs are part of Birdhouse, and not listed."""
     code = []
-    if isinstance(spec.network, NetworkFile):
+    if spec.network_file:
         from topologies.spec.files.formats import split_script
 
-        if split_script(spec.network.file):
-            code.append(Code("mininet-script", "network.file", "file", spec.network.file))
+        if split_script(spec.network_file):
+            code.append(Code("mininet-script", "network.file", "file", spec.network_file))
     for name in used_protocols(spec):
         settings = spec.protocol[name]
         key = f"protocol.{name}"

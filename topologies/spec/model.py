@@ -19,7 +19,7 @@ from gateway.delivery.routing.config import Routing
 from topologies.rules import check_codes
 from topologies.spec.architectures.program import PROGRAM
 from topologies.spec.options import ARCHITECTURES
-from topologies.spec.shapes import AnyShape, Plain, Tree
+from topologies.spec.shapes import AnyShape, NetworkFile, Plain, Tree
 from topologies.spec.tables.clients import ChangeSettings, ClientSettings
 from topologies.spec.tables.faults import Cascade, Site
 from topologies.spec.tables.faults import FaultKind as FaultKind
@@ -535,6 +535,13 @@ class Spec(_OptionTables, frozen=True, kw_only=True):
     def is_plain(self) -> bool:
         """Whether the network has only the user's own hosts and programs."""
         return isinstance(self.network, Plain)
+
+    @property
+    def network_file(self) -> str:
+        """The file or script that describes the network. Empty if there is none."""
+        if isinstance(self.network, NetworkFile | Plain):
+            return self.network.file or ""
+        return ""
 
     @property
     def effective_cooldown_s(self) -> float:

@@ -44,7 +44,7 @@ from topologies.spec.options import OFFLOAD, PLAIN, OffloadOptions
 from topologies.spec.own_names import with_sensors_on_all_birdhouses
 from topologies.spec.profiles import AUTO
 from topologies.spec.retired import remove_retired
-from topologies.spec.shapes import Geometric, NetworkFile
+from topologies.spec.shapes import Geometric
 from topologies.spec.stated import DefaultArchitectures
 from topologies.spec.stored import (
     HEADER,
@@ -472,11 +472,11 @@ def _is_named(table: dict[str, Any], path: Sequence[str]) -> bool:
 def _with_auto_profiles(draft: Draft) -> Spec:
     """Set omitted link profiles to `AUTO`, so that a network file's cables do not default to Wi-Fi."""
     spec = draft.spec
-    if not isinstance(spec.network, NetworkFile):
+    if not spec.network_file:
         return spec
     classes = {
         name: msgspec.structs.replace(getattr(spec.links, name), profile=AUTO)
-        for name in ("radio", "backhaul")
+        for name in (["backhaul"] if spec.is_plain else ["radio", "backhaul"])
         if draft.written("links", name, "profile") is None
     }
     return msgspec.structs.replace(spec, links=msgspec.structs.replace(spec.links, **classes))

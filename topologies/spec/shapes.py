@@ -547,6 +547,8 @@ class Plain(Shape, frozen=True, tag="plain", kw_only=True):
     """The host names. Any two have a link, and no host forwards. Without this key, the network consists of
     the `[[link]]` tables, and hosts forward along fixed routes.
     """
+    file: str | None = None
+    """A Mininet script that builds the network, such as `topo.py:MyTopo,bw=10`. `[[link]]` can change it."""
 
 
 AnyShape = Star | Tree | Line | Ring | Grid | Geometric | GraphML | NetworkFile | Custom | Plain

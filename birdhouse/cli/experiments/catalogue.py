@@ -62,7 +62,7 @@ def _profiles() -> list[Row]:
 def _shapes() -> list[Row]:
     rows: list[Row] = []
     for name, shape in SHAPES.items():
-        parameters = "hosts" if shape is Plain else ", ".join(shape.__struct_fields__)
+        parameters = "hosts, file" if shape is Plain else ", ".join(shape.__struct_fields__)
         first_paragraph, _, _ = (shape.__doc__ or "").partition("\n\n")
         one_line = " ".join(first_paragraph.split())
         rows.append({"name": name, "parameters": parameters, "about": one_line})

@@ -83,9 +83,19 @@ def test_refuses(changes, key):
     assert caught.value.key == key
 
 
-@pytest.mark.parametrize("command", ["run", "compare"])
-def test_experiments_refuse_it_and_write_nothing(command, tmp_path, monkeypatch):
+@pytest.mark.parametrize(
+    ("command", "arguments"),
+    [
+        *((command, {"fabric": "simulation"}) for command in ("run", "compare", "campaign")),
+        *((command, {"kill": 1}) for command in ("compare", "campaign")),
+        *((command, {"architectures": ["star"]}) for command in ("compare", "campaign", "check")),
+        ("compare", {"tune": True}),
+        ("compare", {"robust": True}),
+        ("lifetime", {}),
+    ],
+)
+def test_what_needs_sensors_or_the_simulation_is_refused(command, arguments, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     with pytest.raises(InputError, match="plain network"):
-        getattr(topologies, command)(hosts("a", "b"))
+        getattr(topologies, command)(hosts("a", "b") | {"duration_s": 1}, **arguments)
     assert not list(tmp_path.iterdir())

@@ -24,7 +24,9 @@ from topologies.metrics.network.flows import Flows
 from topologies.metrics.timeliness.viewers import Viewing
 from topologies.metrics.verdict import Bottleneck, Check, Expectation, RunVerdict, State
 from topologies.rules.reports import JOB_UNFINISHED
+from topologies.rules.runs import NO_SAMPLES, PROGRAM_FAILED
 from topologies.spec.tables.expectations import parse_expectations
+from underlay.diagnostics import Diagnostic
 
 _TIMED = ("not_recovered", "missed_deadline", "unavailable")
 """Checks that depend on timing. A correct protocol can fail them if the emulating machine is too slow."""
@@ -36,9 +38,13 @@ _NOT_JUDGED = Check("unknown", "The links did not behave as specified.")
 
 
 def judge(
-    analysis: DeliveryAnalysis, use: StoreUse, flows: Flows | None, viewers: Viewing | None = None
+    analysis: DeliveryAnalysis,
+    use: StoreUse,
+    flows: Flows | None,
+    viewers: Viewing | None = None,
+    doubts: Sequence[Diagnostic] = (),
 ) -> RunVerdict:
-    """Run every check."""
+    """Run every check. `doubts` are the run's diagnostics, among them those about its programs' figures."""
     trace = analysis.trace
     accounts = analysis.accounts
     outages = analysis.outages
@@ -63,6 +69,8 @@ def judge(
     _add_workload_checks(checks, analysis, use, flows, blame)
     if viewers and viewers.requests:
         checks["viewers_unanswered"] = viewers_unanswered(viewers)
+    if trace.manifest.own_figures:
+        checks["figures_missing"] = _figures_missing(doubts)
     state, sentence = _conclusion(checks)
     if state == "safe" and not trace.manifest.has_sensors:
         quoted = ("unanswered", "not_linearizable") if use.clients else ("flow_loss", "died")
@@ -100,6 +108,16 @@ def expectations(
         is_met = all(condition.holds(value) for condition in conditions)
         results.append(Expectation(name, wanted, value, is_met))
     return tuple(results)
+
+
+def _figures_missing(doubts: Sequence[Diagnostic]) -> Check:
+    """Counts the patterns that matched nothing, and the programs with figures that ended with an error."""
+    failures = [doubt for doubt in doubts if doubt.code == PROGRAM_FAILED.code]
+    problems = failures + [doubt for doubt in doubts if doubt.code == NO_SAMPLES.code]
+    if not problems:
+        return Check("passed", "Every figure has samples.", 0)
+    first = problems[0]
+    return Check("degraded", f"On {first.subjects[0]}, {first.message}.", len(problems))
 
 
 def _add_workload_checks(

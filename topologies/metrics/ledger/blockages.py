@@ -17,9 +17,10 @@ from topologies.metrics.failures.outages import Outage
 from topologies.metrics.ledger.causes import DelayClaim, Finding, by_fault
 from topologies.metrics.ledger.flows import Case
 from topologies.metrics.ledger.frame_loss import signal_keys
-from topologies.metrics.ledger.outage_index import CUTS, stops
+from topologies.metrics.ledger.outage_index import CUTS, NOT_FAULTS, stops
 from topologies.metrics.ledger.routes import Route, Routes
 from topologies.metrics.records.trace_data import TraceData
+from topologies.spec.architectures.program import PROGRAM
 from underlay.faults.verb import Pair
 from underlay.support.intervals import Period, length, union
 
@@ -126,6 +127,9 @@ class Blockages:
 
     def _has_no_detour(self, outage: Outage, route: Route, t_s: float) -> bool:
         """Whether the pair could not get around an outage, at the moment of it nearest to `t_s`."""
+        # A user's programs may need the failed link or device itself, for a quorum for example.
+        if self._trace.schedule.architecture == PROGRAM and outage.kind not in NOT_FAULTS:
+            return True
         host = route.host_hit_by(outage)
         if host and not host.replaceable:
             return True

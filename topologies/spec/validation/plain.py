@@ -6,7 +6,7 @@ See docs/failures/testing.md.
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from math import isfinite
 
 import msgspec
@@ -85,8 +85,10 @@ def refuse_plain(spec: Spec, study: str) -> None:
 
 
 def hosts_of(spec: Spec) -> dict[str, str]:
-    """The hosts in order, each with the key that first names it."""
+    """The hosts in order, each with the key that first names it. Those of a script are not known yet."""
     assert isinstance(spec.network, Plain)
+    if spec.network.file:
+        return {}
     if spec.network.hosts:
         return {name: f"network.hosts[{n}]" for n, name in enumerate(spec.network.hosts)}
     hosts: dict[str, str] = {}
@@ -99,10 +101,21 @@ def hosts_of(spec: Spec) -> dict[str, str]:
 def check_plain(spec: Spec) -> None:
     """Raise InputError for an invalid host name, or a key that would have no effect."""
     errors = ErrorList()
-    errors.check(_check_hosts, spec)
+    errors.check(_check_script if spec.network_file else _check_hosts, spec)
     for key, hint in _inapplicable_keys(spec):
         errors.append(InputError("does not apply to a plain network", key=key, hint=hint))
     errors.raise_if_any()
+
+
+def _check_script(spec: Spec) -> None:
+    from topologies.spec.files.formats import split_script  # imports the readers of all formats
+
+    assert isinstance(spec.network, Plain)
+    if spec.network.hosts:
+        raise InputError("cannot be combined with network.file", key="network.hosts", hint="remove it")
+    if not split_script(spec.network_file):
+        hint = 'such as "topo.py" or "topo.py:MyTopo"; other files need shape = "file"'
+        raise InputError("must be a Mininet script", key="network.file", hint=hint)
 
 
 def _check_hosts(spec: Spec) -> None:
@@ -114,17 +127,22 @@ def _check_hosts(spec: Spec) -> None:
     if len(listed_hosts) > HOSTS_MAX:
         hint = f"use at most {HOSTS_MAX}, or list [[link]] tables instead"
         raise InputError(f"{len(listed_hosts):,} hosts are too many", key="network.hosts", hint=hint)
+    check_host_names(listed_hosts or hosts, hosts)
+
+
+def check_host_names(names: Iterable[str], keys: Mapping[str, str]) -> None:
+    """Raise InputError for an invalid or repeated name. `keys` says where the spec has each."""
     taken = {"localhost"}
-    for name in listed_hosts or hosts:
+    for name in names:
         if not _HOST_NAME.fullmatch(name) or len(name) > NAME_CHARACTERS_MAX:
             hint = (
                 f"use up to {NAME_CHARACTERS_MAX} letters without accents, digits, '-' or '_'; "
                 "start with a letter, and end with a letter or digit"
             )
-            raise InputError(f"{name!r} is not a valid host name", key=hosts[name], hint=hint)
+            raise InputError(f"{name!r} is not a valid host name", key=keys[name], hint=hint)
         if name.lower() in taken:
             hint = "choose another; host names ignore case"
-            raise InputError(f"the name {name!r} is already in use", key=hosts[name], hint=hint)
+            raise InputError(f"the name {name!r} is already in use", key=keys[name], hint=hint)
         taken.add(name.lower())
 
 
@@ -134,7 +152,7 @@ def _inapplicable_keys(spec: Spec) -> Iterator[tuple[str, str]]:
         if key == "architectures" and spec.architectures == (PLAIN,):  # as in a stored spec
             continue
         yield key, 'your own hosts run only programs; for an experiment with own names, use shape = "custom"'
-    for key in _other_keys(spec.network, ["hosts"]):
+    for key in _other_keys(spec.network, ["hosts", "file"]):
         yield f"network.{key}", "remove it"
     for key in _other_keys(spec.links, ["backhaul"]):
         yield f"links.{key}", "[links.backhaul] sets all its links"

@@ -126,9 +126,9 @@ class CampaignFolder:
                 "verdict": outcome.state,
                 "failures": "; ".join(outcome.failures),
                 "sentence": outcome.sentence,
-                "availability": outcome.figures.get("availability"),
-                "storage_availability": outcome.figures.get("storage_availability"),
             }
+            if not self.grid.point(outcome.number).spec.is_plain:
+                first_columns |= {name: outcome.figures.get(name) for name in _REDEFINED}
             yield first_columns | {
                 key: value for key, value in outcome.row.items() if key not in first_columns
             }

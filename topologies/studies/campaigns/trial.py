@@ -199,7 +199,7 @@ def _finished(trial: Trial, summary: Summary) -> Outcome:
         "survivability": summary.survivors.ratio,
         "reachable": summary.survivors.reachable_ratio,
         "availability": summary.ledger.availability,
-        "storage_availability": summary.tier.availability,
+        "storage_availability": None if trial.spec.is_plain else summary.tier.availability,
         "safe": verdict.state == "safe",
         "passed": not failures,
     }
