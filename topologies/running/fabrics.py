@@ -44,8 +44,8 @@ def choose_fabric(
         if program:
             raise not_simulated(program)
         return FabricChoice("simulation", "simulation", asked, "as requested")
-    if measures_programs(spec):
-        program = program or "the spec"
+    if not program and measures_programs(spec):
+        program = "the spec"
     if devices > MININET_DEVICES_MAX:
         problem = f"{devices:,} devices are too many for Mininet, which supports {MININET_DEVICES_MAX:,}"
         if program:

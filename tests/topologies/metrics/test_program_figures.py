@@ -127,3 +127,17 @@ def test_expect_knows_only_the_figures_of_its_spec():
     assert parse_spec(text + "expect.rtt_p99_of_cam1 = '< 5'").expect
     with pytest.raises(InputError, match="rtt_p99"):
         parse_spec(text + "expect.rtts_p99 = '< 5'")
+
+
+@pytest.mark.parametrize(
+    ("lines", "exits", "result"),
+    [
+        (pings([1, 2]), [(3, "cam1", 0)], "passed"),
+        (pings([1, 2]), [(3, "cam1", 2)], "degraded"),
+        ([(1, "no answer")], [], "degraded"),
+    ],
+)
+def test_a_run_without_its_figures_is_not_safe(tmp_path, lines, exits, result):
+    verdict = printed_run(tmp_path / "run", {"cam1": lines}, exits=exits).summary.verdict
+    assert verdict.checks["figures_missing"].result == result
+    assert ("figures_missing" in verdict.causes) == (result == "degraded")

@@ -4,10 +4,15 @@ from pathlib import Path
 
 import pytest
 
+import birdhouse
 import topologies
 from topologies.planning.building import build_experiment
 from topologies.planning.common_nodes import spec_programs
 from topologies.planning.plain import plain_experiment, plain_plan
+from topologies.planning.plan import build_plan
+from topologies.running import fabrics
+from topologies.running.comparison import plan_comparison
+from topologies.spec.reader import parse_spec, to_toml
 from topologies.spec_source import source_of
 from underlay.errors import InputError
 from underlay.paths.routes import path, shortest_paths
@@ -71,6 +76,8 @@ def test_only_a_plain_network_expands_the_device():
             "link[0].between",
         ),
         ({"sensor": [{"kind": "motion", "period_s": 1}]}, "sensor"),
+        ({"network": {"shape": "plain", "file": "net.graphml"}}, "network.file"),
+        ({"network": {"shape": "plain", "file": "topo.py", "hosts": ["a"]}}, "network.hosts"),
         ({"storage": {"kind": "paxos"}}, "storage"),
         ({"links": {"radio": {"loss_ratio": 0.1}}}, "links.radio"),
         ({"device": [{"devices": "a", "clock_offset_s": 5}]}, "device[0].clock_offset_s"),
@@ -90,12 +97,123 @@ def test_refuses(changes, key):
         *((command, {"kill": 1}) for command in ("compare", "campaign")),
         *((command, {"architectures": ["star"]}) for command in ("compare", "campaign", "check")),
         ("compare", {"tune": True}),
-        ("compare", {"robust": True}),
+        ("compare", {"robust": True, "fabric": "mininet"}),
         ("lifetime", {}),
     ],
 )
 def test_what_needs_sensors_or_the_simulation_is_refused(command, arguments, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     with pytest.raises(InputError, match="plain network"):
-        getattr(topologies, command)(hosts("a", "b") | {"duration_s": 1}, **arguments)
+        getattr(birdhouse, command)(hosts("a", "b") | {"duration_s": 1}, **arguments)
     assert not list(tmp_path.iterdir())
+
+
+PING = {
+    "name": "ping",
+    "devices": "a",
+    "argv": ["ping", "-i", "1", "b"],
+    "figures": {"rtt_ms": "time=(.*) ms"},
+}
+CHAIN = {"network": {"shape": "plain"}, "link": [{"between": ["a", "s"]}, {"between": ["s", "b"]}]}
+
+
+def test_a_sweep_names_a_link_by_its_ends_and_a_program_by_its_name():
+    settings = {"link.b-s.queue_bytes": [3000, 6000], "program.ping.argv.2": [0.1, 2]}
+    cases = plan_comparison(CHAIN | {"program": [PING]}, settings=settings, fabric="mininet")
+    planned = [
+        (
+            case.label(many_seeds=False),
+            [link.forward.queue_bytes for link in case.experiment.topology.network.links],
+            case.spec.program[0].argv[2],
+        )
+        for case in cases
+    ]
+    assert planned[0] == ("plain,queue_bytes=3000,argv.2=0.1", [75_000, 3000], "0.1")
+    assert planned[3] == ("plain,queue_bytes=6000,argv.2=2", [75_000, 6000], "2")
+
+
+def test_a_wrong_name_in_a_setting_gets_the_right_ones():
+    with pytest.raises(InputError, match="or a name: a-s"):
+        topologies.check(CHAIN, settings={"link.a-b.delay_ms": 1})
+
+
+@pytest.mark.parametrize(
+    ("changes", "duration_s"),
+    [
+        ({}, 120),
+        ({"duration_s": 0.5}, 0.5),
+        ({"duration_s": 7200}, 7200),
+        ({"fault": [{"kind": "crash", "device": "a", "at_s": 200, "for_s": 10}]}, 240),
+        ({"program": [PING | {"start_s": 100}]}, 130),
+    ],
+)
+def test_the_length_of_a_run_survives_storing(changes, duration_s):
+    spec = source_of(CHAIN | changes).read()
+    assert parse_spec(to_toml(spec)) == spec
+    assert build_plan(build_experiment(spec, "plain")).duration_s == duration_s
+    assert topologies.check(CHAIN | changes).duration_s == duration_s
+
+
+def test_a_fault_after_the_end_is_refused_unless_the_network_stays_up():
+    spec = CHAIN | {"duration_s": 5, "fault": [{"kind": "crash", "device": "a", "at_s": 5}]}
+    assert source_of(spec).read(unending=True)
+    with pytest.raises(InputError, match="after the end of the run"):
+        topologies.check(spec)
+
+
+@pytest.mark.parametrize(
+    ("spec", "fabric"),
+    [
+        (CHAIN, "mininet"),
+        ({"program": [PING | {"devices": "cam1"}]}, "mininet"),
+        ({"program": [PING | {"devices": "cam1", "figures": {}}]}, "simulation"),
+    ],
+)
+def test_auto_chooses_mininet_for_measured_programs_even_without_root(spec, fabric, monkeypatch):
+    monkeypatch.setattr(fabrics, "is_root", lambda: False)
+    monkeypatch.setattr(fabrics, "_probe_mininet", lambda _: ("ether", ""))
+    assert fabrics.choose_fabric(source_of(spec).read()).fabric == fabric
+
+
+DUMBBELL = """
+from mininet.topo import Topo
+
+class Dumbbell(Topo):
+    def build(self, maxq=100):
+        left, right = self.addSwitch("s1"), self.addSwitch("s2")
+        self.addLink(left, right, bw=1.5, delay="10ms", loss=2, max_queue_size=maxq)
+        self.addLink(self.addHost("Sender"), left, bw=1000)
+        self.addLink(self.addHost("hub"), right)
+"""
+
+
+@pytest.mark.integration
+@pytest.mark.linux
+def test_a_mininet_script_keeps_its_names_and_values(tmp_path):
+    (tmp_path / "topo.py").write_text(DUMBBELL)
+    spec = {"network": {"shape": "plain", "file": f"{tmp_path}/topo.py:Dumbbell,maxq=20"}}
+
+    def bottleneck(network):
+        (link,) = (link for link in network.links if {link.a, link.b} == {"s1", "s2"})
+        assert link.forward == link.backward
+        return (
+            link.forward.rate_kbps,
+            link.forward.delay_ms,
+            link.forward.loss_ratio,
+            link.forward.queue_bytes,
+        )
+
+    network = plan_of(spec).network
+    forwards = {device.name: device.forwards for device in network.devices}
+    assert forwards == {"s1": True, "s2": True, "Sender": False, "hub": False}
+    assert path(shortest_paths(network), "Sender", "hub") == ["Sender", "s1", "s2", "hub"]
+    assert bottleneck(network) == (1500, 10, 0.02, 30_000)
+    changed = plan_of(spec | {"link": [{"between": ["s2", "s1"], "queue_bytes": 3000}]})
+    assert bottleneck(changed.network) == (1500, 10, 0.02, 3000)
+
+
+def test_a_script_is_not_executed_against_the_users_will(tmp_path):
+    (tmp_path / "topo.py").write_text("raise SystemExit(1)")
+    checked = topologies.check({"network": {"shape": "plain", "file": f"{tmp_path}/topo.py"}}, execute=False)
+    assert [code.kind for code in checked.code] == ["mininet-script"]
+    assert not checked.network_known

@@ -78,3 +78,31 @@ def test_the_output_of_a_failed_start_keeps_both_ends(tmp_path, count):
     if count > 15:
         lines[5:-10] = ["..."]
     assert list(first_and_last_lines(log, len("earlier\n"))) == lines
+
+
+@pytest.mark.emulation
+@pytest.mark.patient
+def test_a_campaign_judges_a_sweep_by_the_programs_figures(tmp_path):
+    program = {
+        "name": "app",
+        "devices": "a",
+        "argv": ["echo", "0"],
+        "figures": {"answer": "(.+)"},
+        "expected_to_end": True,
+    }
+    spec = {
+        "duration_s": 2,
+        "network": {"shape": "plain", "hosts": ["a", "b"]},
+        "program": [program],
+        "expect": {"answer_median": "< 5"},
+    }
+    settings = {"program.app.argv.1": [1, 9]}
+    campaign = birdhouse.campaign(spec, seeds=1, settings=settings, shrink=0, out=tmp_path / "campaign")
+    rows = [(row["answer_median"], row["failures"]) for row in campaign.table()]
+    assert rows == [(1, ""), (9, "expect.answer_median")]
+
+    again = birdhouse.run(campaign.folder / "worst-1.toml", out=tmp_path / "again", report=False)
+    assert again.table()[0]["answer_median"] == 9
+    assert birdhouse.check(again.folder / "spec.toml").duration_s == 2
+    with pytest.raises(birdhouse.InputError, match="plain network has no readings"):
+        again.why()
