@@ -32,6 +32,7 @@ PASSED_ON = (GossipOptions, model.SignalSettings)
 """Tables that are converted as a whole to another type, which refuses a key that it does not have."""
 READ_LATER = {
     "Plain.hosts",  # Not in SPECS: checking a plain network reads every key, to refuse it.
+    "Plain.file",
     "Spec.sun",
     "Spec.usage_interval_s",
     "Spec.lifetime",
