@@ -37,6 +37,9 @@ def with_fitted_defaults(spec: Spec, written_keys: Collection[str]) -> Spec:
     _, end_s = fitted.counted_s
     if "warmup_s" not in written_keys and (shortens or spec.tls) and end_s > 0:
         fitted = replace(fitted, warmup_s=min(spec.warmup_s, end_s / 2))
+    has_only_programs = spec.program and not (spec.sensor or spec.traffic or spec.client)
+    if "warmup_s" not in written_keys and has_only_programs:
+        fitted = replace(fitted, warmup_s=0.0)  # A program may send everything in its first second.
     return fitted
 
 

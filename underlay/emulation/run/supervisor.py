@@ -332,11 +332,16 @@ class Supervisor:
 
         The faults are already scheduled, so a program finds those of its starting time in force.
         """
+
+        def start(machine: Machine, name: str) -> None:
+            machine.start_on_time(name)
+            self._wake_lag.excuse_own_work()  # Each start takes some milliseconds, and many may be due.
+
         self.at(0.0, started_file(self._journal.directory.name).touch)
         for machine in self._machines.values():
             for program in machine.programs:
                 if program.plan.start_s is not None:
-                    self.at(program.plan.start_s, partial(machine.start_on_time, program.plan.name))
+                    self.at(program.plan.start_s, partial(start, machine, program.plan.name))
         started: list[bool] = []
         self.at(0.0, lambda: started.append(True))
         self._wait(lambda: bool(started) or self._over(), inf)

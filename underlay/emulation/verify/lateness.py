@@ -6,6 +6,7 @@ from collections import deque
 from collections.abc import Callable, Iterable
 from functools import partial
 from heapq import heappop, heappush
+from math import inf
 from typing import NamedTuple, Protocol
 
 from underlay.emulation.ether.lag import BUCKETS_PER_S, LagSummary, summarize
@@ -65,12 +66,17 @@ class WakeLagMonitor:
         self._devices: deque[TimedDevice] = deque()
         self._pauses: list[tuple[float, float]] = []
         """A heap of the longest lags, each with its due time."""
+        self._busy_until_s = -inf
 
     def start(self, reactor: Reactor, devices: Iterable[TimedDevice] = ()) -> None:
         self._devices = deque(devices)
         # A pause may begin between two samples, when no device has a timer set.
         reactor.on_overslept = self._note_pause
         self._sample(reactor)
+
+    def excuse_own_work(self) -> None:
+        """Do not count the time up to now against this process's timer, because the process was working."""
+        self._busy_until_s = monotonic()
 
     def summary(self) -> LagSummary:
         """Return the lag since `start`."""
@@ -87,7 +93,7 @@ class WakeLagMonitor:
     def _sample(self, reactor: Reactor) -> None:
         due_s = monotonic() + _WAKE_INTERVAL_S
         if not self._ask_next_device(due_s):
-            reactor.at(due_s, lambda: self._count(due_s, monotonic() - due_s))
+            reactor.at(due_s, lambda: self._count(due_s, monotonic() - max(due_s, self._busy_until_s)))
         reactor.at(due_s, lambda: self._sample(reactor))
 
     def _ask_next_device(self, due_s: float) -> bool:

@@ -68,6 +68,14 @@ def test_a_program_must_start_before_the_end_of_the_run(network):
     assert parse_spec(text, unending=True).program[0].start_s == 30
 
 
+@pytest.mark.parametrize(
+    ("keys", "warmup_s"), [("sensor = []", 0), ("sensor = []\nwarmup_s = 2", 2), ("", 5)]
+)
+def test_the_first_packets_count_if_programs_are_the_only_workload(keys, warmup_s):
+    spec = parse_spec(f"{keys}\nprogram = [{{ name = 'p', devices = 'hub', argv = ['true'] }}]")
+    assert spec.counted_s[0] == warmup_s
+
+
 def test_each_port_of_each_device_is_an_endpoint_that_can_be_moved():
     assert endpoints(spec_with("ports = [80]")) == {
         "web-cam1": (8081, 80, "tcp"),

@@ -46,6 +46,18 @@ def test_devices_take_turns_and_the_supervisor_counts_only_without_them(measurab
     assert all(device.time_wake_up.call_count >= 2 for device in devices)
 
 
+def test_the_time_spent_starting_programs_is_no_pause(monkeypatch):
+    monkeypatch.setattr(lateness, "monotonic", clock := Mock(return_value=100.0))
+    reactor, monitor = Mock(), lateness.WakeLagMonitor()
+    monitor.start(reactor)
+    _, on_timer = reactor.at.call_args_list[0].args
+    clock.return_value = 101.0
+    monitor.excuse_own_work()
+    clock.return_value = 101.5
+    on_timer()
+    assert [end_s - start_s for start_s, end_s in monitor.pauses(100.0)] == [pytest.approx(0.5)]
+
+
 @pytest.mark.parametrize(("fault", "expected"), [("none", [3]), ("pause", []), ("slow-device", [])])
 def test_a_wake_up_that_a_fault_delayed_does_not_count(monkeypatch, fault, expected):
     monkeypatch.setattr("underlay.emulation.run.machine.NodesProcess", Mock())
