@@ -441,7 +441,7 @@ def summary_of(trace: TraceData) -> Summary:
     if expected and manifest.has_own_protocol and summary.finished:
         # Otherwise a protocol could meet every limit by finishing each observation at once.
         expected = {**expected, "finished_ratio": expected.get("finished_ratio", 0)}
-    summary = replace(summary, expectations=expectations(expected, summary.row, own_figures))
+    summary = replace(summary, expectations=expectations(expected, summary.row))
     return _diagnosed(summary, manifest, in_trace)
 
 

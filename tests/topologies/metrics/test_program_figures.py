@@ -141,3 +141,12 @@ def test_a_run_without_its_figures_is_not_safe(tmp_path, lines, exits, result):
     verdict = printed_run(tmp_path / "run", {"cam1": lines}, exits=exits).summary.verdict
     assert verdict.checks["figures_missing"].result == result
     assert ("figures_missing" in verdict.causes) == (result == "degraded")
+
+
+def test_the_simulation_misses_an_expectation_on_a_programs_figure(tmp_path):
+    program = {"name": "ping", "devices": "cam1", "argv": ["true"], "figures": {"rtt_ms": "(.*)"}}
+    spec = {"duration_s": 5, "program": [program], "expect": {"rtt_ms_gap_max_s_of_cam1": "< 1"}}
+    run = birdhouse.run(spec, "unconfirmed", fabric="simulation", out=tmp_path / "run", report=False)
+    assert [(unmet.figure, unmet.actual) for unmet in run.summary.unmet] == [
+        ("rtt_ms_gap_max_s_of_cam1", None)
+    ]

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from statistics import mode
 from typing import Any
 
+from topologies import figures
 from topologies.manifest import Manifest
 from topologies.metrics.checks import clients, coverage, service, stored_data
 from topologies.metrics.checks.airtime import over_budget
@@ -97,10 +98,11 @@ def judge(
     )
 
 
-def expectations(
-    table: Mapping[str, float | str], row: Mapping[str, Any], own: Collection[str] = ()
-) -> tuple[Expectation, ...]:
-    """Compare a row of `summary.csv` with a spec's `[expect]`."""
+def expectations(table: Mapping[str, float | str], row: Mapping[str, Any]) -> tuple[Expectation, ...]:
+    """Compare a row of `summary.csv` with a valid spec's `[expect]`."""
+    # The names come from the table, because a simulated run has none of its programs' figures.
+    stems = [name.partition("_of_")[0] for name in table if not figures.named(name)]
+    own = [stem.removesuffix(f"_{statistic}") for stem in stems for statistic in figures.STATISTICS]
     results: list[Expectation] = []
     for name, conditions in parse_expectations(table, own).items():
         value = row.get(name)

@@ -48,7 +48,7 @@ def has_own_clocks(plan: Plan) -> bool:
 
 
 def _automatic_factors(spec: Spec, plan: Plan) -> tuple[float, ...]:
-    if spec.fabric.enforcer == "netem" or has_own_clocks(plan):
+    if spec.fabric.enforcer == "netem" or plan.plain or has_own_clocks(plan):
         return (1,)
     factor_max = _factor_max(plan)
     return tuple(factor for factor in FACTORS if factor <= factor_max)
