@@ -53,6 +53,7 @@ from edge.mqtt.packets import MQTT, MQTT_5, PORT
 from edge.mqtt.paho_client import PahoClient
 from edge.mqtt.paho_flush import Flusher, reset_on_close
 from edge.mqtt.watchdog import Watchdog
+from underlay.kernel import congestion
 from underlay.kernel.dilation import real_s
 from underlay.messages import Message
 from underlay.plan import BindingHost
@@ -208,6 +209,7 @@ class Connection:
             sock.setblocking(False)
             # Disable Nagle's algorithm, as the broker's configuration does.
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            congestion.configure(sock)
             await self._loop.sock_connect(sock, self._address)
         except BaseException:
             sock.close()

@@ -28,6 +28,7 @@ import msgspec
 from underlay.hosting import descriptors
 from underlay.hosting.membership import Membership
 from underlay.hosting.mutual_tls import PEER_NAME, MutualTls, OnRefused, is_worth_keeping
+from underlay.kernel import congestion
 from underlay.kernel.dilation import real_s
 from underlay.kernel.sockets import detect_dead_peer
 from underlay.messages import FRAME_BYTES_MAX
@@ -478,6 +479,7 @@ def bound_socket(ip: str, port: int, *, unacknowledged_ms: float | None = None) 
     bound.setblocking(False)
     bound.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
     bound.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    congestion.configure(bound)
     detect_dead_peer(
         bound,
         idle_s=round(real_s(KEEPALIVE_IDLE_S)),

@@ -9,6 +9,7 @@ Each module wraps one interface. Start at `system`, which every platform can imp
 - How are processes tied to their run, limited and prioritised? `processes`, `cgroups`, `realtime`
 - How is a killed process's folder removed? `temporary`
 - How is time slowed down? `dilation`, `syn_timeout`
+- How is TCP's behaviour changed? `congestion`, `bpf`
 - How does a process wait? `reactor`, `timerfd`, `inotify`
 - Who owns a connection? `sock_diag`
 - How can a program's disk lose power? `disk_image`

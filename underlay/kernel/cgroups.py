@@ -19,7 +19,7 @@ from __future__ import annotations
 
 import errno
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from math import inf
 from pathlib import Path
@@ -91,7 +91,7 @@ class RunGroups:
         """By hierarchy, the run's group that this process has moved to."""
         self._controlled: dict[str, Path] = {}
         """By controller, the run's group whose children have it."""
-        self._attach: Callable[[Path], None] | None = None
+        self._attachments: list[Callable[[Path], None]] = []
 
     def limit(
         self, device: str, cpu_share: float | None, memory_mb: int | None, *, required: bool = True
@@ -127,8 +127,18 @@ class RunGroups:
                     parent = free_parent
         group = self._make(parent / self._name)
         attach(group)
-        self._attach = attach
+        self._attachments.append(attach)
         self._enter(hierarchy, group)
+
+    def adopt(self, pids: Iterable[int]) -> None:
+        """Move processes that came from outside to the group of `enter_with`."""
+        hierarchy = ROOT if self._is_version_2 else ROOT / "unified"
+        group = self._entered[hierarchy]
+        members = {pid for directory, _, _ in os.walk(group) for pid in _members(Path(directory))}
+        for pid in pids:
+            if pid not in members:
+                with suppress(OSError):  # as in `_enter`
+                    (group / ".supervisor" / "cgroup.procs").write_text(str(pid))
 
     def enter_weighted(self, weight: int) -> None:
         """Move the run to its group, and give that `weight` times the default CPU weight.
@@ -182,8 +192,8 @@ class RunGroups:
             for name, lines in limits.items():
                 for line in lines:
                     (group / name).write_text(line)
-            if self._attach is not None:
-                self._attach(group)
+            for attach in self._attachments:
+                attach(group)
             # All processes move, so that the run does not have the caller's limits twice.
             self._enter(ROOT, group)
         return group

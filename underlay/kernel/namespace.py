@@ -98,7 +98,7 @@ class Namespace:
         with self.enter():
             return socket.socket(family, kind, protocol)
 
-    def configure(self, settings: Mapping[str, int]) -> None:
+    def configure(self, settings: Mapping[str, int | str]) -> None:
         """Write sysctls of this namespace, named relative to `/proc/sys/net` (`"ipv4/ip_forward"`).
 
         Unlike `submit`, this gets slower as the number of namespaces grows.
@@ -169,7 +169,7 @@ class Namespace:
 class _Foreign(Namespace):
     """A namespace that we did not create, possibly the host's. Its sysctls must not be changed."""
 
-    def configure(self, settings: Mapping[str, int]) -> None:
+    def configure(self, settings: Mapping[str, int | str]) -> None:
         raise PermissionError(f"cannot change sysctls of a foreign namespace: {', '.join(settings)}")
 
 

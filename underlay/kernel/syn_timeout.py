@@ -8,20 +8,15 @@ Source: bpf(2), and `BPF_SOCK_OPS_TIMEOUT_INIT` in Linux's include/uapi/linux/bp
 
 from __future__ import annotations
 
-import ctypes
-import errno
-import os
-import platform
-import struct
 import time
 from pathlib import Path
+
+from underlay.kernel import bpf
 
 TIMEOUT_S_MAX = 120.0
 """The kernel's longest retransmission timeout."""
 
-_SYSCALLS = {"x86_64": 321, "aarch64": 280, "riscv64": 280}
-_PROG_LOAD, _PROG_ATTACH = 5, 8
-_TYPE_SOCK_OPS, _ATTACH_SOCK_OPS, _ALLOW_MULTI = 13, 3, 2
+_TYPE_SOCK_OPS, _ATTACH_SOCK_OPS = 13, 3
 _TIMEOUT_INIT = 1
 _CLOCK_MONOTONIC_COARSE = 6
 """This clock's resolution is one kernel tick, the unit in which the BPF program gives the timeout."""
@@ -33,7 +28,6 @@ def set_syn_timeout(cgroup: Path, timeout_s: float) -> None:
     The group must be of version 2. Groups below it are included. Raises OSError.
     """
     ticks = round(min(timeout_s, TIMEOUT_S_MAX) / time.clock_getres(_CLOCK_MONOTONIC_COARSE))
-    # Each instruction is: opcode, destination register | source register << 4, offset, immediate value.
     instructions = (
         (0x61, 2 | 1 << 4, 0, 0),  # r2 = context.op
         (0x55, 2, 2, _TIMEOUT_INIT),  # if r2 != TIMEOUT_INIT, skip the next two
@@ -43,26 +37,4 @@ def set_syn_timeout(cgroup: Path, timeout_s: float) -> None:
         (0xB7, 0, 0, 1),  # r0 = 1
         (0x95, 0, 0, 0),  # return r0
     )
-    bytecode = b"".join(struct.pack("<BBhi", *instruction) for instruction in instructions)
-    code = ctypes.create_string_buffer(bytecode)
-    licence = ctypes.create_string_buffer(b"")
-    pointers = ctypes.addressof(code), ctypes.addressof(licence)
-    program = _bpf(_PROG_LOAD, struct.pack("=IIQQ", _TYPE_SOCK_OPS, len(instructions), *pointers))
-    try:
-        group = os.open(cgroup, os.O_RDONLY | os.O_DIRECTORY)
-        try:
-            _bpf(_PROG_ATTACH, struct.pack("=IIII", group, program, _ATTACH_SOCK_OPS, _ALLOW_MULTI))
-        finally:
-            os.close(group)
-    finally:
-        os.close(program)
-
-
-def _bpf(command: int, attributes: bytes) -> int:
-    number = _SYSCALLS.get(platform.machine())
-    if number is None:
-        raise OSError(errno.ENOSYS, f"the number of bpf(2) on {platform.machine()} is unknown")
-    result: int = ctypes.CDLL(None, use_errno=True).syscall(number, command, attributes, len(attributes))
-    if result < 0:
-        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
-    return result
+    bpf.attach(cgroup, _TYPE_SOCK_OPS, _ATTACH_SOCK_OPS, instructions)

@@ -15,6 +15,7 @@ from typing import Any
 from underlay.emulation.mininet import upstream
 from underlay.errors import InputError
 from underlay.kernel import rtnetlink
+from underlay.kernel.congestion import CUBIC
 from underlay.kernel.namespace import Namespace, end_processes
 
 
@@ -203,6 +204,8 @@ class Host(NamespaceNode, upstream.Host):
     """A host."""
 
     has_ipv6 = False
+    route_congestion_control: str | None = CUBIC
+    """Overrides the choice of any program. See `default_congestion`."""
 
 
 class Bridge(NamespaceNode, upstream.Switch):

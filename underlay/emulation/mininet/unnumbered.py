@@ -37,9 +37,6 @@ from underlay.paths.hops import hops_of
 from underlay.paths.routes import Routes
 from underlay.plan import DevicePlan
 
-CONGESTION_CONTROL = "cubic"
-"""The algorithm that the simulation models. Set per route, because the host may restrict the sysctl."""
-
 RouteTable = Mapping[str, Sequence[tuple[str, str, str]]]
 """For each device `(destination device, next device, own interface's name)`."""
 Media = Mapping[str, Mapping[str, str]]
@@ -219,7 +216,7 @@ def _route(
         index=host.namespace.index(interface),
         via=None if via == destination else via,  # A direct neighbour needs no gateway.
         source=source,
-        congestion_control=CONGESTION_CONTROL,
+        congestion_control=host.route_congestion_control,
         rto_min_s=tcp_timers.rto_min_s(),
         table=table,
     )

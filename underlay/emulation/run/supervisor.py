@@ -26,6 +26,7 @@ import msgspec
 
 from underlay.emulation.ether.lag import beyond_repair, summarize
 from underlay.emulation.mininet import tcp_timers, upstream
+from underlay.emulation.mininet.default_congestion import allow_choice
 from underlay.emulation.mininet.net import Network
 from underlay.emulation.mininet.unnumbered import (
     add_neighbour_routes,
@@ -207,6 +208,7 @@ class Supervisor:
             media = best_media(graph)
             table = route_table(network, routes, with_choices(media, self._routing.media))
             patient = TcpTuning(graph, self._plan.tcp).patient_handshakes
+            self._exec_needs_group = allow_choice(self._hosts_for_users(network), self._groups, self._reactor)
             configure_unnumbered(
                 network,
                 self._addresses,
@@ -237,6 +239,16 @@ class Supervisor:
             network.stop()
             raise
         return network
+
+    def _hosts_for_users(self, network: Network) -> list[Any]:
+        """The hosts on which the user's programs or commands are expected."""
+        if self._plan.duration_s == inf or self._options.cli:
+            return list(network.hosts)
+        return [
+            network[name]
+            for name, device in self._plan.devices.items()
+            if any(program.dilated is None for program in device.programs)
+        ]
 
     def _silence_idle_media(self) -> None:
         for name, interfaces in self._medium.idle_interfaces(self._routing.media).items():
@@ -582,6 +594,8 @@ class Supervisor:
             case "enter" if machine is not None:
                 return Answer(), namespaces_of(machine.host.namespace.fd)
             case "adopt" if machine is not None:
+                if self._exec_needs_group:
+                    self._groups.adopt(machine.program_faults.processes())
                 return Answer(environment=self._failures.adopt(machine, Path(request.executable))), ()
             case "output" if machine is not None:
                 return Answer(), machine.program_output()
