@@ -204,7 +204,10 @@ def test_version_1_is_clean_after_a_dilated_run_is_killed(tmp_path, callers):
 @pytest.mark.emulation
 @pytest.mark.patient
 def test_a_live_network_without_limits_makes_no_group(tmp_path, callers):
-    with ExitStack() as stack, unchanged(*callers):
+    """The exception is a group without controllers, if CUBIC needs a BPF program (`default_congestion`)."""
+    allows_cubic = "cubic" in Path("/proc/sys/net/ipv4/tcp_allowed_congestion_control").read_text().split()
+    untouched = [group for group in callers if allows_cubic or not (group / "cgroup.type").exists()]
+    with unchanged(*callers), ExitStack() as stack, unchanged(*untouched):
         run = stack.enter_context(started(tmp_path, callers, duration_s=inf))
         assert set(run.groups("cpu")) == {callers[0]}
 
