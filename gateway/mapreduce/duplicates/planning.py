@@ -73,6 +73,7 @@ def plan_job(
     if plan.is_compared:
         return plan
     if len(plan.files) > 1 and not _adds_up_devices(source, expected.wanted):
+        check_namesakes(plan, cluster)
         plan = replace(plan, files_are_devices=True)
     if rule == "once" and has_only_readings(plan):
         return mark_equal_readings(plan, _as_read(plan, expected.wanted), cluster)
@@ -167,8 +168,11 @@ def check_devices(plan: InputPlan, cluster: Workspace | None = None) -> None:
         pair = same_logger(compared_tables(plan.files, plan.layouts), workspace)
     if pair:
         one, other = pair
+        name = one.layout.device_name
+        if _own_name(one.layout) == _own_name(other.layout):
+            name = _own_name(one.layout)
         choices = [
-            Choice("all files are from one device", TableOptions(device=one.layout.device_name)),
+            Choice("all files are from one device", TableOptions(device=name)),
             Choice("each file is a different device", TableOptions(device=EACH_FILE)),
         ]
         column = device_column({file.file: file.layout for file in plan.files if file.layout})
@@ -178,6 +182,27 @@ def check_devices(plan: InputPlan, cluster: Workspace | None = None) -> None:
         raise AmbiguousFile(
             f"{one.file.name} and {other.file.name} overlap, but have no device column", choices
         )
+
+
+def check_namesakes(plan: InputPlan, cluster: Workspace | None = None) -> None:
+    """`check_devices` for the files of one name, whose devices only their folders tell apart."""
+    devices: dict[str, dict[str, None]] = {}
+    for layout in plan.layouts:
+        if layout and layout.device < 0:
+            devices.setdefault(_own_name(layout), {})[layout.device_name] = None
+    namesakes = [
+        (file, layout)
+        for file, layout in zip(plan.files, plan.layouts, strict=True)
+        if layout and len(devices.get(_own_name(layout), ())) > 1
+    ]
+    if namesakes:
+        files, layouts = zip(*namesakes, strict=True)
+        check_devices(replace(plan, files=files, layouts=layouts), cluster)
+
+
+def _own_name(layout: Layout) -> str:
+    """The name of a file's device, without folders."""
+    return layout.device_name.rpartition("/")[2]
 
 
 def _adds_up_devices(source: JobSource, wanted: Wanted) -> bool:

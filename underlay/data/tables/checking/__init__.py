@@ -2,7 +2,7 @@
 
 - Are series mixed? `series_rules`, `file_rules` and `series_tags` check before a job, and `profile` during
   it.
-- Which files or sheets are one device? `dated_files` and `sheet_devices`, using `time_spans`.
+- Which files or sheets are one device? `dated_files` and `sheet_devices`, using `time_spans` and `agreement`.
 - Could a column name the devices that are named after files? `file_devices`.
 - Are rows damaged? `cut_rows`. Are units mixed? `units`.
 - Is a number an error code or a reading? `doubtful_codes`.

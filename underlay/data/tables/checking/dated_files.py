@@ -1,10 +1,14 @@
-"""Makes one device of files whose paths differ only in a date, and whose times do not overlap.
+"""Makes one device of files whose paths differ only in a date, and which continue each other.
 
 The device has the files' name without the date. If nothing else is left, it has their folder's name.
 
     pond_2025-03-01.csv, pond_2025-03-02.csv        pond
     meter/2025-03-01.csv, meter/2025-03-02.csv      meter
     meter/2025/03/31.csv, meter/2025/04/01.csv      meter
+
+Only files of one name may overlap, and they must agree there. They are downloads of one logger.
+
+    2025-03/pond.csv, 2025-04/pond.csv              pond
 
 Loggers whose serial numbers look like dates run at the same time, so they stay apart.
 """
@@ -16,13 +20,13 @@ import re
 from collections import Counter
 from collections.abc import Iterable
 from datetime import UTC, datetime
-from itertools import pairwise
 from pathlib import Path
 
 from msgspec.structs import replace
 
 from underlay.data import rules
 from underlay.data.meaning import UNIX_S_MAX
+from underlay.data.tables.checking.agreement import agree
 from underlay.data.tables.checking.time_spans import Span, follows, span_of
 from underlay.data.tables.device_patterns import stem_of
 from underlay.data.tables.layout import Layout
@@ -99,7 +103,7 @@ def with_dated_devices(
     for path, layout in files.items():
         if is_named_after_file(path, layout):
             by_logger.setdefault(undated(os.path.abspath(path)), {})[path] = layout
-    loggers = {logger: own for logger, own in by_logger.items() if _are_successive(own)}
+    loggers = {logger: own for logger, own in by_logger.items() if _are_one_logger(own)}
     joined_paths = {path for own in loggers.values() for path in own}
     taken = [layout.device_name for path, layout in files.items() if path not in joined_paths]
     names = _distinct_names(list(loggers), taken)
@@ -134,23 +138,35 @@ def _without_suffix(path: Path | str) -> str:
     return os.path.join(folder, stem)
 
 
-def _are_successive(files: dict[Path, Layout]) -> bool:
-    """Whether these are several files, and each begins when the one before it has ended."""
+def _are_one_logger(files: dict[Path, Layout]) -> bool:
+    """Whether these are several files, and each follows those before it or repeats their readings."""
     if len({layout.device_name for layout in files.values()}) < 2 or not any(
         map(has_date, map(os.path.abspath, files))
     ):
         return False
     # The sheets of a workbook have one name, and may overlap each other.
     spans: dict[str, Span] = {}
+    tables: dict[str, dict[Path, Layout]] = {}
     for path, span in zip(files, each_file(span_of, files, files.values()), strict=True):
         if span:
             name = _without_suffix(os.path.abspath(path))
             times_s = (*span, *spans.get(name, ()))
             spans[name] = min(times_s), max(times_s)
+            tables.setdefault(name, {})[path] = files[path]
     common = os.path.commonpath(list(spans) or [""])
     if not all(fits_times(name.removeprefix(common), span) for name, span in spans.items()):
         return False
-    return all(follows(earlier, later) for earlier, later in pairwise(sorted(spans.values())))
+    latest = ""  # of the files so far, the one that ends last
+    for name in sorted(spans, key=spans.__getitem__):
+        first_s, last_s = spans[name]
+        if latest and not follows(spans[latest], spans[name]):
+            is_namesake = os.path.basename(name) == os.path.basename(latest)
+            shared = first_s, min(last_s, spans[latest][1])
+            if not is_namesake or not agree(tables[latest], tables[name], shared):
+                return False
+        if not latest or last_s >= spans[latest][1]:
+            latest = name
+    return True
 
 
 def fits_times(name: str, span: Span) -> bool:

@@ -9,6 +9,7 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 from underlay.data import rules
+from underlay.data.tables.opening.prose import is_prose
 from underlay.data.tables.opening.s3 import S3Path
 from underlay.data.tables.opening.sheet_paths import sheet_of, sheet_path, workbook_of
 from underlay.diagnostics import report
@@ -75,10 +76,13 @@ def input_files(names: Iterable[InputName], *, text: bool = False) -> list[Path]
         named_paths = data_paths or named_paths
     by_identity: dict[str, Path] = {}
     doubtful: list[Path] = []
+    prose: list[Path] = []
     for path in named_paths:
         files = _files_of(path)
         if files != [path]:
             files = _data_among(files, path, text, doubtful)
+            if not text:
+                files = _without_prose(files, prose)
             _check_copies(files)
         for file in sorted(files, key=os.path.islink):  # a link such as `latest.csv` must not name the device
             by_identity.setdefault(_identity(file), file)
@@ -90,6 +94,10 @@ def input_files(names: Iterable[InputName], *, text: bool = False) -> list[Path]
         raise InputError("holds no data files", file=named_paths[0], hint=hint)
     if left_out:
         problem = f"left out, because the name does not suggest data: {abridged_list(left_out, 3)}"
+        report([rules.DATA_SKIPPED(problem, "To read such a file, name it as an input.")])
+    texts = list(dict.fromkeys(str(file) for file in prose if _identity(file) not in by_identity))
+    if texts:
+        problem = f"left out, because it is no table with times: {abridged_list(texts, 3)}"
         report([rules.DATA_SKIPPED(problem, "To read such a file, name it as an input.")])
     return list(by_identity.values())
 
@@ -159,6 +167,16 @@ def _data_among(files: list[Path], named_path: Path, text: bool, doubtful: list[
         else:
             doubtful.append(file)
     return data
+
+
+def _without_prose(files: list[Path], prose: list[Path]) -> list[Path]:
+    """If some files have a table's suffix, move those of the others that are only text to `prose`."""
+    others = [file for file in files if not _FORMAT.search(file.name)]
+    if len(others) == len(files):
+        return files
+    found = dict.fromkeys(filter(is_prose, others))
+    prose += found
+    return [file for file in files if file not in found]
 
 
 def _check_copies(files: list[Path]) -> None:
