@@ -115,6 +115,7 @@ def key_of(name: str) -> str:
     return re.sub(r"[\W_]", "", name.lower())
 
 
+@lru_cache(4096)
 def is_one_of(name: str, names: str) -> bool:
     """Whether a name is among blank-separated names, ignoring case and punctuation."""
     return key_of(name) in names.replace("_", "").split()
@@ -152,6 +153,7 @@ def plain_names(kind: str) -> set[str]:
     return names
 
 
+@lru_cache(1024)
 def names_a_source(name: str) -> bool:
     """Whether a field's name says that it tells sensors apart.
 

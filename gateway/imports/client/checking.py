@@ -103,6 +103,8 @@ class InputFiles:
         self._earlier_devices = EarlierDevices(client, entries) if client else None
         self._renamed: list[Path] = []
         """The files that got their devices from earlier imports."""
+        self._kept_apart: set[str] = set()
+        """The files that a job would join, but that an earlier import has stored as devices of their own."""
         self._stored_tables = [
             table for entry in entries if entry.state != "undone" for table in entry.tables
         ]
@@ -118,7 +120,7 @@ class InputFiles:
             self._stored_kinds = stored_kinds(entries, paths, self._memory.options)
         for (earlier, code_page), own_paths in divided.items():
             self._add(own_paths, earlier, code_page)
-        check_devices(self._plan)
+        check_devices(self._plan.only(lambda file: file.path not in self._kept_apart))
         self._skip_repeats(keep_conflicts=keep_conflicts)
         self.tables = self._plan.tables
         for table in self.tables:
@@ -155,7 +157,10 @@ class InputFiles:
                 continue
             layout = replace(layout, column_units={})  # a stored cell keeps the unit of its heading
             if earlier:
+                in_job = layout.device_name
                 layout = earlier.aligned(path, layout, user_options)
+                if earlier.source.files.get(catalogue_name(path)) == layout.device_name != in_job:
+                    self._kept_apart.add(table.path)
                 self._memory.check(path, layout)
                 if earlier.source.has_former_names:
                     self.continued.append(path)

@@ -69,6 +69,9 @@ def with_copies(columns: Columns, *, distinct: bool) -> Columns:
                 is_kept[position] = False
                 facts["twins"][fuller_rows[row]] += 1
                 continue
+            if len(fuller_rows) == len(readings) - 1:  # alone at its key, so it can be sent in a block
+                facts["shares_key"][row] = False
+                continue
             content = content_of(observation)
             copy = copies_in_file[file, content]
             copies_in_file[file, content] += 1

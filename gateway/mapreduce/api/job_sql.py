@@ -21,6 +21,7 @@ from gateway.mapreduce.compute.findings import Findings
 from gateway.mapreduce.data.bad_rows_limit import BAD_ROWS_PARAMETER, BadRowsLimit
 from gateway.mapreduce.data.errors import JobFailed
 from gateway.mapreduce.duplicates.planning import (
+    check_namesakes,
     has_only_readings,
     mark_copies,
     mark_equal_readings,
@@ -230,6 +231,7 @@ def _with_copies(plan: InputPlan, usage: QueryUsage, same_instant: Plain) -> Inp
         return replace(plan, is_compared=True, has_marked_repeats=True)
     if not _adds_up_devices(usage):
         # The query cannot count a reading twice across devices, so each file may be a device of its own.
+        check_namesakes(plan)
         plan = replace(plan, files_are_devices=True)
     if same_instant == "once" and has_only_readings(plan):
         return mark_equal_readings(plan, plan.layouts)

@@ -190,14 +190,10 @@ def check_namesakes(plan: InputPlan, cluster: Workspace | None = None) -> None:
     for layout in plan.layouts:
         if layout and layout.device < 0:
             devices.setdefault(_own_name(layout), {})[layout.device_name] = None
-    namesakes = [
-        (file, layout)
-        for file, layout in zip(plan.files, plan.layouts, strict=True)
-        if layout and len(devices.get(_own_name(layout), ())) > 1
-    ]
-    if namesakes:
-        files, layouts = zip(*namesakes, strict=True)
-        check_devices(replace(plan, files=files, layouts=layouts), cluster)
+    shared = {name for name, own in devices.items() if len(own) > 1}
+    if shared:
+        namesakes = plan.only(lambda file: file.layout is not None and _own_name(file.layout) in shared)
+        check_devices(namesakes, cluster)
 
 
 def _own_name(layout: Layout) -> str:

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from fnmatch import translate
 from functools import partial
-from itertools import pairwise
+from itertools import compress, pairwise
 from math import inf
 from pathlib import Path
 from re import ASCII, Match, Pattern, escape
@@ -338,6 +338,12 @@ class InputPlan(msgspec.Struct, frozen=True):
     def work_bytes(self) -> int:
         """The size of plain text that would be as much work."""
         return sum(map(_work_bytes, self.files))
+
+    def only(self, is_kept: Callable[[FileSplit], bool]) -> InputPlan:
+        """A plan for comparing some of the files."""
+        kept = list(map(is_kept, self.files))
+        files, layouts = compress(self.files, kept), compress(self.layouts, kept)
+        return replace(self, files=tuple(files), layouts=tuple(layouts))
 
     def splits(
         self,

@@ -1,4 +1,4 @@
-"""Files whose names differ only in a date, and whose times do not overlap, are one device."""
+"""Files whose names differ only in a date, and which continue each other, are one device."""
 
 import gzip
 from pathlib import Path
@@ -10,6 +10,7 @@ from gateway.mapreduce.api.job_runs import run, source_of
 from gateway.mapreduce.api.job_sql import run_sql
 from tests.launcher import invoke
 from tests.underlay.data.workbooks import csv_file, day_file, table
+from underlay.data.tables.ambiguity import Ambiguous
 from underlay.data.tables.checking.time_spans import span_of
 from underlay.data.tables.series import layout_of
 
@@ -101,3 +102,37 @@ def test_the_span_of_a_file_reaches_its_last_whole_row(hours):
     path = Path(csv_file("log.csv", [*table(range(hours)), ["2031-0"]]))
     first_s, last_s = span_of(path, layout_of(path, TableOptions()))
     assert last_s - first_s == 3600 * (hours - 1)
+
+
+def downloads(folders, *, corrected=0):
+    """Three files of one name. The third repeats the second, and continues it."""
+    last = table(range(50, 150))
+    last[30][-1] += corrected
+    for folder, cells in zip(folders.split(), (table(range(50)), table(range(50, 100)), last), strict=True):
+        csv_file(f"{folder}/pond.csv", cells)
+
+
+def test_downloads_that_agree_are_one_device():
+    downloads("2025_03 2025_04 2025_05")
+    assert counts() == {"pond": 150}
+    outcome = run(source_of("count", {}), "local", ["."])
+    assert list(map(tuple, outcome.result.table().rows)) == [("pond", 150)]
+    assert counts(device="{file}") == {"2025_03/pond": 50, "2025_04/pond": 50, "2025_05/pond": 100}
+
+
+@pytest.mark.parametrize(
+    ("folders", "corrected"), [("2025_03 2025_04 2025_05", 7), ("a b c", 0)], ids=["corrected", "undated"]
+)
+def test_doubtful_downloads_stop_even_a_result_by_device(folders, corrected):
+    downloads(folders, corrected=corrected)
+    for compute in (counts, lambda: run(source_of("count", {}), "local", ["."])):
+        with pytest.raises(Ambiguous) as raised:
+            compute()
+        assert [choice.options.device for choice in raised.value.choices] == ["pond", "{file}"]
+
+
+@pytest.mark.parametrize("folders", [("siteA", "siteB"), ("2025-03-01", "2025-03-02")])
+def test_files_of_one_name_with_other_values_stay_apart(folders):
+    for offset, folder in enumerate(folders):
+        day_file(1, f"{folder}/log.csv", offset=100 * offset)
+    assert counts() == {f"{folder}/log": 4 for folder in folders}

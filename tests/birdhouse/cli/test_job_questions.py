@@ -51,7 +51,15 @@ def test_a_kind_means_the_column_of_that_name(tmp_path):
 def test_a_table_without_a_header_gets_its_own_column_numbers(tmp_path):
     path = tmp_path / "soil.csv"
     path.write_text("1;2021.04.07 12:00;4;3.3\n2;2021.04.07 12:15;4;3.2\n")
-    assert "t_event=2,value=4" in run(["job", "run", "hourly", "--input", str(path)]).stderr
+    assert "--columns value=4" in run(["job", "run", "hourly", "--input", str(path)]).stderr
+    result = run(["job", "run", "hourly", "--input", str(path), "--columns", "value=4"])
+    assert "2021-04-07T12:00:00Z,2,3.25," in result.stdout
+
+
+def test_a_table_without_a_header_needs_the_number_of_its_unix_times(tmp_path):
+    path = tmp_path / "soil.csv"
+    path.write_text("1617796800;3.3\n1617797700;3.2\n")
+    assert "--columns t_event=1,value=2" in run(["job", "run", "hourly", "--input", str(path)]).stderr
 
 
 def test_a_short_name_does_not_join_unknown_units(tmp_path):

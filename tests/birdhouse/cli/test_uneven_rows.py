@@ -87,7 +87,7 @@ def test_look_says_how_to_read_the_times_of_a_table_without_a_header():
     write_station()
     output = invoke(["data", "look", "logs"]).output
     assert "events: 900" in output
-    assert "--columns t_event=1,value=2" in output
+    assert "--columns value=2" in output
     assert "has times" not in invoke(["data", "look", "logs", "--columns", "t_event=none"]).output
 
 

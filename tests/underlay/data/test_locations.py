@@ -103,3 +103,34 @@ def test_an_input_without_data_is_an_error(name, problem):
 def test_parquet_is_blamed_only_for_its_content(cause, raised):
     with pytest.raises(raised), parquet_errors(Path("a.parquet")):
         raise cause("reason")
+
+
+PROGRESS = "Progress\n-----\nStart: 2023-06-16\nFields: a,b\nMaking request 1.\nMaking request 2.\nDone.\n"
+
+
+def test_a_text_beside_tables_is_reported_unless_it_is_named(warnings):
+    create("d/a.csv")
+    Path("d/progress.log").write_text(PROGRESS)
+    assert files("d", "d/progress.log") == files("d", text=True) == ["d/a.csv", "d/progress.log"]
+    assert (files("d/*.log"), warnings) == (["d/progress.log"], [])
+    assert files("d") == ["d/a.csv"]
+    (warning,) = warnings
+    assert "d/progress.log" in warning.message
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        PROGRESS + "2023-06-16 12:00 21.5\n",
+        PROGRESS + "Wren at 12:00\n",
+        PROGRESS + "time: 1686916800 value: 3\n",
+        "species,count\nWren,1\nRobin,2\n",
+        "box 2023 6 16 21.5\nbox 2023 6 17 22\n",
+        "level\n1\n2\n",
+        "Logger\0\1\n",
+    ],
+)
+def test_a_file_that_might_hold_readings_is_read(text, warnings):
+    create("d/a.csv")
+    Path("d/b.log").write_text(text)
+    assert (files("d"), warnings) == (["d/a.csv", "d/b.log"], [])

@@ -91,3 +91,29 @@ def test_the_first_of_several_loggers_keeps_its_device(load, saved, devices):
     load(book, sheet="North")
     assert load(book) == (2, *devices)
     assert load(book) == (0, *devices)
+
+
+def downloads():
+    """The third repeats the second, and continues it."""
+    hours = {"03": range(10), "04": range(10, 20), "05": range(10, 30)}
+    return [csv_file(f"logger/2025_{month}/pond.csv", table(own)) for month, own in hours.items()]
+
+
+def test_overlapping_downloads_are_stored_once(load):
+    first, second, third = downloads()
+    assert load(second) == (10, "pond")
+    assert load("logger") == (20, "pond")
+    assert load(third) == load(first) == load("logger") == (0, "pond")
+
+
+def test_downloads_that_were_stored_as_devices_stay_so(load):
+    downloads()
+    devices = ("2025_03.pond", "2025_04.pond", "2025_05.pond")
+    assert load("logger", device="{file}") == (40, *devices)
+    assert load("logger") == (0, *devices)
+
+
+def test_a_later_download_continues_the_device_that_has_its_rows(load):
+    first, second, _ = downloads()
+    load([first, second], device="{file}")  # as by 0.10.0
+    assert load("logger") == (10, "2025_03.pond", "2025_04.pond")

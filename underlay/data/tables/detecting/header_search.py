@@ -204,9 +204,12 @@ def no_header_error(layout: Layout, row: list[str]) -> InputError:
     numbers = [at for at, cell in cells.items() if at != time_at and re.fullmatch(r"-?\d+([.,]\d+)?", cell)]
     # A whole number is more often a counter or a code.
     value_at = min(numbers, key=lambda at: (cells[at].isdigit(), at < time_at), default=time_at + 1)
+    # A single date is found without help. A number may be a Unix time or anything else.
+    is_time_clear = len(times_at) == 1 and times.is_date(cells[time_at])
+    columns = f"value={value_at}" if is_time_clear else f"t_event={time},value={value_at}"
     return NoTimeColumn(
         f"found no header above {layout.separator.join(row)!r:.60}",
-        hint=f"use column numbers, such as --columns t_event={time},value={value_at}, or use --header-line; "
+        hint=f"use column numbers, such as --columns {columns}, or use --header-line; "
         f"with a kind in place of value, as in temperature={value_at}, the other columns are ignored",
     )
 

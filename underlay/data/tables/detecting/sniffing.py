@@ -24,6 +24,7 @@ from msgspec.structs import replace
 from underlay.data import rules
 from underlay.data.tables.ambiguity import Ambiguous
 from underlay.data.tables.columns import roles
+from underlay.data.tables.columns.headings import SPELLINGS
 from underlay.data.tables.copies import EACH_FILE
 from underlay.data.tables.detecting.distinct import later_values
 from underlay.data.tables.detecting.header_search import (
@@ -242,7 +243,8 @@ def with_roles(
     if layout.device < 0 and is_pattern(options.device):
         layout = replace(layout, device_name=device_of_file(path, layout, options.device))
     lacks_header = layout.container in ("text", "workbook") and not header_line_of(layout)
-    needs_header = layout.shape != "events" and "t_event" not in options.column_map()
+    is_explained = any(role in ("t_event", "value") or role not in SPELLINGS for role in options.column_map())
+    needs_header = layout.shape != "events" and not is_explained
     if lacks_header and needs_header and rows:
         raise no_header_error(layout, rows[0])  # nothing says what the numbers are
     if layout.has_payloads:

@@ -75,7 +75,7 @@ def about_unread_times(path: Path, layout: Layout) -> Iterator[Diagnostic]:
     rows = first_rows(path, layout)
     for at, cells in enumerate(zip(*rows, strict=False)):
         if has_timestamps(cells):
-            problem = f"column {at + 1} has times, but without a header they are read only if you name it"
+            problem = f"column {at + 1} has times, but without a header you must name the column of values"
             yield rules.COLUMN_GUESSED(problem, f"To read them, {no_header_error(layout, rows[0]).hint}.")
             return
 

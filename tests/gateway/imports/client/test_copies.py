@@ -1,0 +1,22 @@
+"""Readings that several files have are sent once."""
+
+from contextlib import closing
+
+import msgspec
+
+from birdhouse import TableOptions
+from gateway.imports.client.bodies import bodies
+from gateway.imports.client.checking import InputFiles
+from tests.gateway.imports.client.pipeline import read_and_sort, received
+from tests.underlay.data.workbooks import csv_file
+
+
+def test_rows_with_a_further_column_replace_their_twins_and_go_in_blocks(tmp_path):
+    rows = [[1_740_000_000 + 900 * n, n / 4, n % 3] for n in range(500)]
+    paths = [csv_file(tmp_path / "a.csv", rows), csv_file(tmp_path / "b.csv", [[*row, 7] for row in rows])]
+    options = TableOptions(device="box", columns="t_event=1,value=2", kind="temperature")
+    _, readings = read_and_sort(InputFiles(paths, options, keep_conflicts=False), tmp_path)
+    with closing(readings.ordered(distinct=False)) as ordered:
+        (body,) = bodies(ordered)
+    assert isinstance(msgspec.msgpack.decode(body.data), dict)
+    assert (len(received(body)), body.twins) == (500, 500)
