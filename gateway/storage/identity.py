@@ -63,7 +63,7 @@ def is_imported_as(row: Observation, stored: Observation) -> bool:
     """
     if says_the_same(row, stored, further_columns(row, stored), digits=_SPREADSHEET_DIGITS):
         return True
-    return _uncatalogued_contents(stored)[0] in _uncatalogued_contents(row)
+    return any(content in _uncatalogued_contents(row) for content in _uncatalogued_contents(stored)[:1])
 
 
 def repeats(live: Observation, stored: Observation) -> bool:
@@ -191,7 +191,10 @@ def _uncatalogued_contents(observation: Observation) -> list[bytes]:
     """The contents that release 0.3.0 may have computed for this observation.
 
     There can be two, because that release may have read a device name such as `002` as a number.
+    It stored no remainders.
     """
+    if observation.kind == REMAINDER_KIND:
+        return []
     value = decode_reading(observation.kind, observation.payload)
     device = observation.id.device
     contents = [_content(observation, value)]

@@ -56,7 +56,12 @@ def with_copies(columns: Columns, *, distinct: bool) -> Columns:
 
     is_kept = is_first_of_key | is_shared
     output_order = np.arange(len(columns))
-    for readings in _readings_by_key(columns, np.flatnonzero(is_shared), key_of_row):
+    # Each table keeps its own remainder, so these need only be compared if one file has several at a key.
+    series = columns.series
+    is_remainder = np.array([kind == REMAINDER_KIND for _, kind in series.values])[series.codes]
+    is_repeated_in_file = np.isin(key_of_row, key_of_row[~is_first_of_key & ~_changes(facts["file"])])
+    compared_rows = np.flatnonzero(is_shared & (is_repeated_in_file | ~is_remainder))
+    for readings in _readings_by_key(columns, compared_rows, key_of_row):
         first_row = readings[0].row
         # Sort by file and then by content, so that the order of a file's rows does not matter.
         readings.sort(key=lambda reading: (reading.file, reading.observation.encode()))

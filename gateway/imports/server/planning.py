@@ -96,7 +96,7 @@ def plan_rows(write: DeviceWrite, items: list[Item]) -> Script[Plan]:
         # Only the first copy of a reading may take the usual key.
         if occupant is None and not item.reading.copy:
             plan.new[item.key] = item
-        elif not _is_same(item, occupant):
+        elif item.key not in plan.new or not _is_same(item, occupant):  # `stored` was compared above
             key = yield from _key_beside(write, item)
             plan.new[key] = item
     return plan

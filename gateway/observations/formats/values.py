@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from contextlib import suppress
 from email.utils import parsedate_to_datetime
+from functools import lru_cache
 from typing import Any
 
 from gateway.observations.times import UNIX_S_MIN
@@ -102,6 +103,7 @@ def times_in(values: dict[str, Any]) -> dict[str, float]:
     return times_s
 
 
+@lru_cache(1024)
 def is_time_name(name: str) -> bool:
     """Whether a field is named like a time. Some senders wrap each field, as in `timestamp.value`."""
     name = name.removesuffix(".value")

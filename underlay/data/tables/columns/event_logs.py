@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from functools import lru_cache
 
 from underlay.data.meaning import key_of
 
@@ -24,6 +25,7 @@ EVENT_KIND = "event"
 """The kind of an event log's rows, unless a column or an option gives one."""
 
 
+@lru_cache(1024)
 def names_a_detector(name: str) -> bool:
     """Whether a heading or a field says where an event was recorded."""
     return bool(_DETECTOR.fullmatch(key_of(name)))
