@@ -27,7 +27,7 @@ from gateway.imports.client.usual_rows import Conversion, has_usual_rows, read_b
 from gateway.mapreduce.compute.files import blocks_of, line_count, records_of_file
 from gateway.mapreduce.data.bad_rows_limit import BadRowsLimit
 from gateway.mapreduce.data.records import Record, Row
-from gateway.mapreduce.inputs.intervals import marked_series
+from gateway.mapreduce.inputs.intervals import ends_intervals, marked_series
 from gateway.mapreduce.inputs.splits import FileSplit, Selection
 from gateway.observations.formats.reading import device_name, kind_name
 from gateway.observations.formats.values import unit_of
@@ -37,6 +37,7 @@ from gateway.storage.import_records.readings import storage_problem
 from gateway.storage.import_records.tables import ImportedTable, merged
 from underlay.data.database import connect
 from underlay.data.meaning import names_a_source
+from underlay.data.tables.checking.implied_intervals import implied_interval_s
 from underlay.data.tables.columns.event_logs import names_a_detector
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.parsing.cells import EMPTY_CELLS, GAP_FIELD
@@ -97,6 +98,8 @@ class TableReader:
             remainders.table.event_kinds = {
                 field.name: layout.columns[field.at].name for field in file.layout.fields
             }
+        if not ends_intervals(layout):
+            remainders.table.implied_interval_s = implied_interval_s(table.file, layout)
         self._tables.append(remainders.table)
         convert = partial(self._of_row, layout=layout, times=times, notes=_notes(layout))
         note_series = partial(self._note_series, layout.units)

@@ -36,7 +36,8 @@ from underlay.data.tables.opening.blocks import text_blocks
 
 _LEVEL_NAME = re.compile(rb"observation[ _]?level")
 _INTERVAL_NOTE = rules.INTERVALS_APPLIED(
-    "each time is the end of an interval, so its value counts for the time before it"
+    "each time is the end of an interval, so its value counts for the time before it",
+    "To count it from its time on, give `resample` --set interval_start=LENGTH, or .window() interval_start.",
 )
 
 

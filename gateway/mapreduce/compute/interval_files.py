@@ -28,13 +28,15 @@ from gateway.mapreduce.loading.usage import wanted_of
 from gateway.mapreduce.model.interval_ends import (
     DATES,
     NO_LENGTH,
+    adds_up,
     depends_on_intervals,
     mixed_error,
     needs_length,
     unstated_error,
 )
-from gateway.mapreduce.model.job import INTERVAL_PARAMETER, JobSource
+from gateway.mapreduce.model.job import INTERVAL_PARAMETER, Job, JobSource
 from underlay.data.tables.ambiguity import Choice
+from underlay.data.tables.checking.implied_intervals import implied_interval_s
 from underlay.data.tables.columns.views import Wanted
 from underlay.data.tables.detecting.headers import first_rows
 from underlay.data.tables.parsing.rows import time_cell
@@ -77,14 +79,14 @@ def _ending_files(source: JobSource, plan: InputPlan) -> list[FileSplit]:
     if not depends_on_intervals(job):
         return []
     with as_bad_file():
-        has_ends = [_has_ends(file) for file in plan.tables]
+        has_ends = [_has_ends(file, job) for file in plan.tables]
     if not any(has_ends):
         return []
     wanted = wanted_of(source, job)
     ending, others = [], []
     for file, ends in zip(plan.tables, has_ends, strict=True):
         assert file.layout
-        if ends and not ends_intervals(file.layout):
+        if ends and file.layout.has_payloads and not ends_intervals(file.layout):
             marks = _selected_marks(file, wanted)
         else:
             marks = {ends} if next(_records(file, job.source), None) else set()
@@ -97,9 +99,11 @@ def _ending_files(source: JobSource, plan: InputPlan) -> list[FileSplit]:
     return ending
 
 
-def _has_ends(file: FileSplit) -> bool:
+def _has_ends(file: FileSplit, job: Job) -> bool:
     assert file.layout
-    return ends_intervals(file.layout) or bool(marked_series(file.file, file.layout))
+    if ends_intervals(file.layout) or marked_series(file.file, file.layout):
+        return True
+    return adds_up(job) and implied_interval_s(file.file, file.layout) is not None
 
 
 def _selected_marks(export: FileSplit, wanted: Wanted) -> set[bool]:
@@ -118,7 +122,7 @@ def _may_have_dates(file: FileSplit, selection: Selection) -> bool:
     """Whether the times lack a time of day. An export does not show that, so daily readings may."""
     layout = file.layout
     assert layout
-    if not ends_intervals(layout):
+    if layout.has_payloads and not ends_intervals(layout):
         return any(min(steps_s) >= _SHORTEST_DAY_S for steps_s in _steps_s([file], selection))
     if len(layout.time) > 1:
         return False

@@ -35,6 +35,7 @@ from gateway.mapreduce.loading.usage import find_usage, wanted_of
 from gateway.mapreduce.model.interval_ends import (
     DATES,
     NO_LENGTH,
+    adds_up,
     depends_on_intervals,
     needs_length,
     unstated_error,
@@ -201,10 +202,15 @@ def _with_intervals(source: JobSource, job: Job, interval_s: Plain) -> Job:
     if not job.imported.intervals:
         return job
     tables = job.imported.selected_intervals(wanted_of(source, job))
+    if not adds_up(job):
+        tables = [table for table in tables if table.implied_s is None]
     if any(table.has_dates for table in tables):
         raise unstated_error(DATES)
     if tables and needs_length(job):
-        raise unstated_error(NO_LENGTH)
+        length_s = tables[0].implied_s
+        if not length_s or any(table.implied_s != length_s for table in tables):
+            raise unstated_error(NO_LENGTH)
+        return with_interval_ends(job, length_s)
     return with_interval_ends(job) if tables else job
 
 

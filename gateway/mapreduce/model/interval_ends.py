@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from gateway.mapreduce.aggregates import Sum
+from gateway.mapreduce.aggregates import Integral, Sum
 from gateway.mapreduce.inputs.splits import BadFile
 from gateway.mapreduce.model.job import Job, stated_selection, with_windows
 from gateway.mapreduce.model.operators import Grouping
@@ -27,6 +27,12 @@ def depends_on_intervals(job: Job) -> bool:
     if job.filling and job.filling.time_weighted:
         return not job.filling.reads_counters
     return any(type(column.aggregate) is Sum for column in grouping.columns)
+
+
+def adds_up(job: Job) -> bool:
+    """Whether the job has a sum or an integral. Only these follow intervals that a table merely implies."""
+    columns = job.operator.columns if isinstance(job.operator, Grouping) else ()
+    return any(type(column.aggregate) in (Sum, Integral) for column in columns)
 
 
 def needs_length(job: Job) -> bool:
@@ -63,5 +69,6 @@ def mixed_error(other: str) -> BadFile:
     """The error for a job that also selects `other`, whose times do not end intervals."""
     return BadFile(
         f"some of the selected times are the ends of intervals, but not those of {other}",
-        hint="run the job on each part, by selecting files, a device or a kind",
+        hint="run the job on each part, by selecting files, a device or a kind; "
+        "or give `resample` --set interval_end=LENGTH or --set interval_start=LENGTH for all",
     )

@@ -53,6 +53,8 @@ class ImportedTable(msgspec.Struct, omit_defaults=True):
     """The kinds that a job may select from a log's columns of numbers, and the fields that hold them."""
     first_s: float = inf
     last_s: float = 0.0
+    implied_interval_s: float | None = None
+    """Set if the times end intervals although their heading does not say so. See `implied_intervals`."""
 
     def headings(self) -> list[str]:
         """A distinct name for each column."""
@@ -97,7 +99,9 @@ def merged(tables: Iterable[ImportedTable]) -> tuple[ImportedTable, ...]:
             time_format=table.options.time_format or layout.time_format,
             timezone=table.options.timezone or layout.timezone,
         )
-        key = msgspec.msgpack.encode((layout, options, table.parquet_types, table.time_type))
+        key = msgspec.msgpack.encode(
+            (layout, options, table.parquet_types, table.time_type, table.implied_interval_s)
+        )
         earlier = alike.get(key, table)
         alike[key] = replace(
             table,

@@ -364,7 +364,7 @@ async def _ends_intervals(node: NodeClient, device: str, kind: str) -> bool:
     if (device, kind) in interval_series_of(imports):
         return True
     tables = [table for table in tables_of(imports) if device in table.devices and kind in table.kinds]
-    return any(ends_intervals(table.layout) for table in tables)
+    return any(ends_intervals(table.layout) or table.implied_interval_s is not None for table in tables)
 
 
 async def _ndjson(pages: AsyncIterator[Page], marks: Sequence[str] = ()) -> AsyncIterator[bytes]:

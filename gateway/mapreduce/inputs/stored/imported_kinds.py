@@ -52,6 +52,8 @@ class IntervalTable(msgspec.Struct, frozen=True, array_like=True):
     devices: tuple[str, ...]
     """Empty for all."""
     has_dates: bool = False
+    implied_s: float | None = None
+    """See `ImportedTable.implied_interval_s`."""
 
 
 class ImportedNames(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -120,9 +122,14 @@ class ImportedNames(msgspec.Struct, frozen=True, omit_defaults=True):
             level_kinds=tuple(sorted(level_kinds)),
             has_wide_tables=any(table.layout.wide for table in tables),
             intervals=tuple(
-                IntervalTable(tuple(table.kinds), _listed(table.devices), has_dates=table.time_type == "date")
+                IntervalTable(
+                    tuple(table.kinds),
+                    _listed(table.devices),
+                    has_dates=table.time_type == "date",
+                    implied_s=table.implied_interval_s,
+                )
                 for table in tables
-                if ends_intervals(table.layout)
+                if ends_intervals(table.layout) or table.implied_interval_s is not None
             ),
         )
 

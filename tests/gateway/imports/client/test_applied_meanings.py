@@ -14,6 +14,7 @@ from gateway.mapreduce.model.job import JobSource, with_table
 from tests.gateway.imports.client.list_store import Store
 from tests.gateway.mapreduce.scene import IMPORT
 from underlay.data.tables.ambiguity import Ambiguous
+from underlay.data.tables.columns.headings import kind_and_unit
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.schema_saving import common_schema
 from underlay.data.tables.series import layout_of
@@ -134,6 +135,86 @@ def test_a_job_stops_if_only_some_of_its_times_end_intervals():
             == column(store.result(source), "value")
             == sums
         )
+
+
+def hourly(first_hour, last_hour):
+    """A load of 1 kW on June 1, of 2 kW on June 2, and of 3 kW at the midnight after it."""
+    hours = range(first_hour, last_hour + 1)
+    return ["time,load (kW)\n", *(f"2025-06-0{1 + n // 24}T{n % 24:02}:00,{1 + n // 24}\n" for n in hours)]
+
+
+TOA5 = (
+    "TOA5,mast,CR1000\nTIMESTAMP,RECORD,Rain\nTS,RN,mm\n,,Tot\n"
+    "2025-06-01 23:45:00,0,1\n2025-06-02 00:00:00,1,2\n2025-06-02 00:15:00,2,4\n"
+)
+WHOLE_DAYS = "".join(hourly(1, 48))
+
+
+@pytest.mark.parametrize(
+    ("settings", "text", "values"),
+    [
+        (DAILY_SUM, WHOLE_DAYS, [25, 49]),
+        (DAILY_INTEGRAL, WHOLE_DAYS, [25, 49]),
+        (DAILY_SUM, "".join(hourly(1, 48)[:1] + hourly(1, 48)[:0:-1]), [25, 49]),
+        (DAILY_SUM | {"interval_start": "1h"}, WHOLE_DAYS, [23, 48, 3]),
+        ({"how": "mean", "window": "1d"}, WHOLE_DAYS, [1, 2, 3]),
+        (DAILY_SUM, "".join(hourly(0, 48)), [24, 48, 3]),
+        (DAILY_SUM, "".join(hourly(1, 47)), [23, 48]),
+        (DAILY_SUM, "".join(hourly(2, 48)), [22, 48, 3]),
+        (DAILY_SUM, TOA5, [3, 4]),
+        (DAILY_SUM, TOA5.replace("Tot", "Smp"), [1, 6]),
+    ],
+    ids=["sum", "integral", "backwards", "stated", "mean", "from midnight", "to 23", "from 2", "Tot", "Smp"],
+)
+def test_sums_and_integrals_follow_the_intervals_that_a_table_implies(settings, text, values):
+    source = ready_made("resample", settings)
+    assert on_every_route(source, text, "value") == values
+
+
+@pytest.mark.parametrize("phase", ["A", "B", "C", "L1"])
+@pytest.mark.parametrize("name", ["Active energy", "Active energy Wh ({})"])
+def test_a_phase_is_no_unit(phase, name):
+    text = f"time,Active energy Wh ({phase}),Returned energy Wh ({phase})\n2025-06-01T12:00Z,30,1\n"
+    source = ready_made("resample", DAILY_SUM | {"value": name.format(phase)})
+    assert on_every_route(source, text, "value") == [30]
+    field, _ = layout_of(written(text), TableOptions()).fields
+    assert (field.name, field.unit) == (f"active_energy_{phase.lower()}", "Wh")
+
+
+@pytest.mark.parametrize(
+    ("heading", "kind", "unit"),
+    [
+        ("Current (A)", "current", "A"),
+        ("Temp (C)", "temp", "C"),
+        ("Phase A (V)", "phase_a", "V"),
+        ("Line L1 (A)", "line_l1", "A"),
+        ("Temp 2 m (C)", "temp_2_m", "C"),
+        ("Wind 10 m (m/s)", "wind_10_m", "m/s"),
+        ("Current A (A)", "current_a", "A"),
+        ("Motor W (A)", "motor_w", "A"),
+        ("Pump 3 kW (A)", "pump_3_kw", "A"),
+        ("Temp MW (C)", "temp_mw", "C"),
+        ("Current A (C)", "current_c", "A"),
+        ("Voltage (V) (A)", "voltage_a", "V"),
+    ],
+)
+def test_brackets_hold_the_unit_unless_they_hold_a_phase_after_a_unit(heading, kind, unit):
+    assert kind_and_unit(heading) == (kind, unit)
+
+
+@pytest.mark.parametrize(
+    ("heading", "cells", "sums"),
+    [
+        ("Contador", ["000001234567890"] * 2, [3]),
+        ("Contador", ["000001234567890", "000001234567891"], [2469135781, 3]),
+        ("Contador", ["012345678"] * 2, [24691356, 3]),
+        ("Contador (Wh)", ["000001234567890"] * 2, [2469135780, 3]),
+    ],
+    ids=["serial number", "rising", "short", "with a unit"],
+)
+def test_a_serial_number_is_no_reading(heading, cells, sums):
+    text = f"{heading},time,load\n{cells[0]},2025-06-01T12:00Z,1\n{cells[1]},2025-06-01T13:00Z,2\n"
+    assert on_every_route(ready_made("resample", DAILY_SUM), text, "value") == sums
 
 
 def test_an_executor_never_reads_ends_as_starts():

@@ -30,6 +30,12 @@ SPELLINGS = {
 }
 """The usual headings of each role, best first. Case, punctuation and units do not matter."""
 _UNIT = re.compile(r"(?P<name>.+?)[\s,]*(?:[(\[](?P<bracketed>.*)[)\]]|(?P<symbol>°\w?|%\w*|℃))")
+_UNIT_AND_PHASE = re.compile(
+    r"(?P<name>.*[^\d\s,_])[\s,_]+[(\[]?(?P<unit>[kMm]?(?:Wh?|V|A|VAh?|(?i:varh?))|Hz)[)\]]?"
+    r"\s*[(\[](?P<phase>[ABC]|L[123])[)\]]"
+)
+_QUANTITY_OF = {"w": "power", "va": "power", "var": "power", "v": "volt", "a": "current"}
+"""These symbols are units only after their quantity: `Motor W (A)` is the current of the phase W."""
 _TRAILING_NUMBER = re.compile(r"\s*[(\[](\d+)[)\]]$")
 _SERIAL_NUMBER = re.compile(r"\s*\([^()]*S/N[^()]*\)")
 _HEADING_LETTERS_MAX = 1000
@@ -44,11 +50,26 @@ def kind_and_unit(heading: str) -> tuple[str, str]:
     >>> kind_and_unit("Temperature (inside)"), kind_and_unit("Soil (10 cm) [°C]")
     (('temperature_inside', ''), ('soil_10_cm', '°C'))
     """
-    stem, suffix = heading_of(heading)
+    stem, suffix = heading_of(with_bracketed_unit(heading))
     parts = [part.strip() for part in re.split(r"[)\]]\s*[(\[]|, ", suffix)]
     unit = next((part for part in reversed(parts) if is_unit_of(stem, part)), "")
     labels = " ".join(part for part in parts if part != unit)
     return "_".join([stem, *labels.lower().split()]), unit
+
+
+def with_bracketed_unit(heading: str) -> str:
+    """Rewrite a heading that ends in an electrical unit and a phase. Any other stays as it is.
+
+    >>> [with_bracketed_unit(heading) for heading in ("Energy Wh (C)", "Pump 3 kW (A)")]
+    ['Energy (C) (Wh)', 'Pump 3 kW (A)']
+    """
+    match = _UNIT_AND_PHASE.fullmatch(heading)
+    if not match or match["unit"] == match["phase"]:
+        return heading
+    symbol = match["unit"].lower().removeprefix("m")
+    if _QUANTITY_OF.get(symbol, "") not in match["name"].lower():
+        return heading
+    return f"{match['name']} ({match['phase']}) ({match['unit']})"
 
 
 def plain_letters(name: str) -> str:

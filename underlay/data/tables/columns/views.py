@@ -26,6 +26,7 @@ from underlay.data.tables.columns.headings import (
     literal_kinds,
     places_of,
     plain_letters,
+    with_bracketed_unit,
 )
 from underlay.data.tables.layout import Field, Layout, Shape
 from underlay.data.tables.options import TableOptions
@@ -407,7 +408,8 @@ def columns_called(name: str, headings: list[str]) -> list[int]:
         if key and key == key_of(plain_letters(column[0])) and _fits((kind, unit), column)
     ]
     if not by_stem:
-        return by_kind
+        rewritten = list(map(with_bracketed_unit, headings))
+        return by_kind if by_kind or rewritten == headings else columns_called(name, rewritten)
     # Of several, the one without a label is meant: `Sun [W/m^2]` and not `Sun (Accumulated) [kWh/m^2]`.
     return [at for at in by_stem if at in by_kind] or by_stem
 
