@@ -35,7 +35,7 @@ class MapOutput:
         self._has_blocks = False
 
     def spill(self, run: States | Iterable[Pair]) -> None:
-        prefix = f"{self._name}.s{self._spills}"
+        prefix = f"{self._name}.spill{self._spills}"
         self._spills += 1
         if not isinstance(run, States):
             self._write(run, prefix)
@@ -56,13 +56,13 @@ class MapOutput:
         operator = self._job.does
         sizes: list[int] = []
         for part in range(self._job.reduces):
-            runs = [f"{self._name}.s{number}.{part}" for number in range(self._spills)]
+            runs = [f"{self._name}.spill{number}.{part}" for number in range(self._spills)]
             pairs = merged_runs(self._scratch, runs, f"{self._name}.m", operator)
             if combines:
                 pairs = _combined(operator, pairs)
             with self._scratch.writing(f"{self._name}.{part}") as file:
                 sizes.append(write_run(file, pairs))
-        self._scratch.remove(f"{self._name}.s")
+        self._scratch.remove(f"{self._name}.spill")
         return tuple(sizes)
 
     def _write(self, pairs: Iterable[Pair], prefix: str) -> tuple[int, ...]:
