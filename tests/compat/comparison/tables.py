@@ -331,6 +331,7 @@ FAMILIES = {
         "unit in brackets": _value_heading("Temperature [°F]"),
         "unit as a suffix": _value_heading("temp_f"),
         "total": _value_heading("Total"),
+        "unit and phase": _value_heading("Energy Wh (C)"),
     },
     "time format": {
         "offset": _set(time_format="%Y-%m-%dT%H:%M:%S+02:00"),
@@ -361,6 +362,7 @@ FAMILIES = {
         "row numbers": _extra_column("No.", lambda number: str(number + 1)),
         "notes": _extra_column("Notes", lambda number: "" if number % 5 else "checked, total ok"),
         "constant": _extra_column("site", lambda _: "north"),
+        "serial number": _extra_column("Contador", lambda _: "000001234567890"),
         "zone": _extra_column("timezone", lambda _: "America/Denver"),
         "trailing separator": _extra_column("", lambda _: ""),
         "date and time": _date_and_time,

@@ -18,6 +18,7 @@ from msgspec.structs import replace
 from underlay.data.tables.checking.time_spans import outer_blocks
 from underlay.data.tables.detecting.headers import UNIT_LINES_MAX, filled_rows, first_rows
 from underlay.data.tables.layout import Layout
+from underlay.data.tables.opening.blocks import Block
 from underlay.data.tables.opening.per_file import reads_file
 from underlay.data.tables.parsing.rows import aligned_cells, time_cell
 from underlay.data.tables.parsing.times import PER_SECOND, moment_of
@@ -63,7 +64,7 @@ def _regular_step(moments: list[datetime]) -> timedelta:
 
 
 def _last_rows(path: Path, layout: Layout) -> list[list[str]]:
-    last_blocks = []
+    last_blocks: list[Block] = []
     for block in outer_blocks(path, layout):
         last_blocks = [*last_blocks[-1:], block]
     rows = [cells for block in last_blocks for _, cells in aligned_cells(block, layout) if any(cells)]
