@@ -87,8 +87,8 @@ _TIMED_ITEMS = ("object: one recent item", "object: two recent items", "object: 
 INTENDED: list[Intended] = [
     Intended("Headings such as `0.5 m` are no row", ("readings",), _has("column: depths and no times")),
     Intended("A column of zones is applied", ("readings", "times", "warnings"), _has("column: zone")),
-    Intended("A phase is no unit", ("readings", "warnings"), _has("heading: unit and phase")),
-    Intended("A serial number is no reading", ("readings", "warnings"), _has("column: serial number")),
+    Intended("A phase is no unit", ("readings",), _has("heading: unit and phase")),
+    Intended("A serial number is no reading", ("readings", *_REFUSED), _has("column: serial number")),
     Intended("A repeated stretch of rows counts once", ("readings",), _has("rows: appended download")),
     Intended("A regular series has one row for each instant", ("readings",), _left_out_a_repeated_row),
     Intended("A credential in JSON is not stored", ("readings",), _lost_only_a_credential),

@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Iterable
 from contextlib import suppress
 from datetime import datetime, time, timedelta
-from itertools import pairwise
+from itertools import islice, pairwise
 from pathlib import Path
 
 from msgspec.structs import replace
@@ -25,8 +25,8 @@ from underlay.data.tables.parsing.times import PER_SECOND, moment_of
 
 _STEP_MAX = timedelta(hours=1)
 """With longer steps, a series too often begins and ends at those times by chance."""
-_LAST_ROWS = 20
-"""Enough to pass a footer."""
+_END_ROWS = 20
+"""The rows that are examined at an end of a file. They are enough to pass a footer."""
 
 
 @reads_file
@@ -34,19 +34,29 @@ def implied_interval_s(path: Path, layout: Layout) -> float | None:
     """The length of the intervals that the times end, or 0 if it varies. None if the table shows no sign."""
     if layout.has_payloads or layout.shape == "events" or not layout.time or layout.time_format in PER_SECOND:
         return None
+    has_totals = _has_totals(path, layout)
+    if not has_totals and not _may_begin_a_day(path, layout):
+        return None
     first = sorted(set(_clock_times(first_rows(path, layout), layout)))
     step = _regular_step(first)
-    if _has_totals(path, layout):
+    if has_totals:
         return step.total_seconds()
     if not timedelta(0) < step <= _STEP_MAX:
-        return None
-    # The rows may run backwards. Most files fail here, before their end is read.
-    if time.min not in ((first[0] - step).time(), first[-1].time()):
         return None
     moments = [*first, *_clock_times(_last_rows(path, layout), layout)]
     if (min(moments) - step).time() == max(moments).time() == time.min:
         return step.total_seconds()
     return None
+
+
+def _may_begin_a_day(path: Path, layout: Layout) -> bool:
+    """A quick test that most files fail: the times rise from just after midnight, or fall from midnight."""
+    rows = (cells for _, cells in islice(filled_rows(path, layout), _END_ROWS))
+    moments = _clock_times(rows, layout)
+    if not moments:
+        return False
+    since_midnight = moments[0] - datetime.combine(moments[0], time.min)
+    return since_midnight <= _STEP_MAX if since_midnight else moments[-1] <= moments[0]
 
 
 def _has_totals(path: Path, layout: Layout) -> bool:
@@ -68,7 +78,7 @@ def _last_rows(path: Path, layout: Layout) -> list[list[str]]:
     for block in outer_blocks(path, layout):
         last_blocks = [*last_blocks[-1:], block]
     rows = [cells for block in last_blocks for _, cells in aligned_cells(block, layout) if any(cells)]
-    return rows[-_LAST_ROWS:]
+    return rows[-_END_ROWS:]
 
 
 def _clock_times(rows: Iterable[list[str]], layout: Layout) -> list[datetime]:
