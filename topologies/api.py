@@ -156,9 +156,9 @@ def compare(
     seeds = whole(seeds, "seeds")
     kill = whole(kill, "kill")
     if figure or plot:
-        from topologies.running.sweep_plot import check_chart  # imports numpy
+        from topologies.running.sweep_plot import check_chart, check_figure  # imports numpy
 
-        check_chart(settings, figure, plot, out)
+        check_chart(settings, plot, out)
 
     def plan(settings: Settings, seeds: int) -> list[Case]:
         return plan_comparison(
@@ -181,6 +181,8 @@ def compare(
     elif robust:
         study = RobustnessStudy(source_of(spec, architectures), plan, settings, seeds, fabric)
     cases = study.cases if study else plan(settings, seeds)
+    if figure:
+        check_figure(figure, [case.experiment for case in cases])
     with warnings_to(say):
         comparison = run_comparison(
             cases,

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
-from functools import cached_property
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -140,6 +140,17 @@ class Run(Displayed):
         """`table()` as a pandas DataFrame. Raises Unavailable without pandas."""
         return data_frame(self.table())
 
+    def plot(self, path: Path | str | None = None, figure: str | None = None) -> Any:
+        """Save a chart of the programs' samples over time as an SVG, PNG or PDF file. Raises InputError.
+
+        Without a path, return a matplotlib figure, which a notebook draws in the cell.
+        `figure` is the name of one figure, such as `rtt_ms`, or one of its columns. The default is all.
+        """
+        from topologies.reporting.charts.samples import chosen_samples, samples_figure  # imports matplotlib
+
+        run = self._shown()[0]
+        return _plotted(partial(samples_figure, run, chosen_samples(run, figure)), path, "samples")
+
     def _chart(self) -> Chart | None:
         from topologies.reporting.notebook import runs_chart
 
@@ -270,7 +281,6 @@ class Comparison(Displayed):
         Without a path, return a matplotlib figure, which a notebook draws in the cell.
         `figure` is the column of `summary.csv` that the curves show. The default is the key figures.
         """
-        from topologies.reporting.charts.images import PRINT_DPI, image_bytes
         from topologies.reporting.charts.sweep_figure import sweep_figure  # imports matplotlib
         from topologies.reporting.sweep import Sweep
 
@@ -282,14 +292,7 @@ class Comparison(Displayed):
         if not panels:
             hint = f"the runs are in {self.folder}"
             raise InputError("no valid run has a figure to draw", key="--plot", hint=hint)
-        if path is None:
-            from topologies.reporting.charts.cell_figure import cell_figure  # imports pyplot
-
-            return sweep_figure(panels, sweep.series, cell_figure)
-        image = image_bytes(sweep_figure(panels, sweep.series), Path(path), salt="sweep", dpi=PRINT_DPI)
-        with writing(path):
-            Path(path).write_bytes(image)
-        return None
+        return _plotted(partial(sweep_figure, panels, sweep.series), path, "sweep")
 
     def survivability(self) -> tuple[SurvivalCurve, ...]:
         """Delivery among survivors over the number of failures, for each architecture and swept setting."""
@@ -315,6 +318,20 @@ class Comparison(Displayed):
             return tuning.view()._replace(warnings=view.warnings, diagnostics=view.diagnostics)
         robustness = self.robustness
         return view._replace(notes=[*robustness.sentences(), *view.notes]) if robustness else view
+
+
+def _plotted(draw: Callable[..., Any], path: Path | str | None, salt: str) -> Any:
+    """Save the figure that `draw` makes or, without a path, return it for a notebook."""
+    from topologies.reporting.charts.images import PRINT_DPI, image_bytes
+
+    if path is None:
+        from topologies.reporting.charts.cell_figure import cell_figure  # imports pyplot
+
+        return draw(cell_figure)
+    image = image_bytes(draw(), Path(path), salt=salt, dpi=PRINT_DPI)
+    with writing(path):
+        Path(path).write_bytes(image)
+    return None
 
 
 def setting_labels(settings: Mapping[str, Any]) -> list[str]:

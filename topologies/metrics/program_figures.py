@@ -60,6 +60,8 @@ class DeviceFigure(msgspec.Struct, frozen=True):
 
     statistics: Statistics
     faults: tuple[FaultGap, ...]
+    failed_programs: tuple[str, ...] = ()
+    """Those that were allowed to end, but did so with a status other than 0."""
 
 
 class ProgramFigure(msgspec.Struct, frozen=True):
@@ -101,7 +103,9 @@ def program_figures(trace: TraceData, outages: Sequence[Outage]) -> dict[str, Pr
     for name, by_device in series_of(trace).items():
         everything = _joined(list(by_device.values()))
         devices = {
-            device: DeviceFigure(statistics(series), fault_gaps(series, outages))
+            device: DeviceFigure(
+                statistics(series), fault_gaps(series, outages), _failed(trace, name, device)
+            )
             for device, series in by_device.items()
         }
         figures[name] = ProgramFigure(statistics(everything), fault_gaps(everything, outages), devices)
@@ -165,14 +169,23 @@ def doubts(trace: TraceData, figures: Mapping[str, ProgramFigure]) -> Iterator[D
         elif 0 < found.numbers < found.count:
             message = f"some samples of {source.figure} are not numbers, and its mean leaves them out"
             yield rules.NOT_A_NUMBER(message, hint, subjects=[source.device])
-        last = trace.programs.last_exits.get((source.device, source.program))
-        # Any other failure is reported as a process that died.
-        if last and last.status and last.is_finished:
-            message = f"{source.program} ended with status {last.status}, so its figures may be incomplete"
+        if status := _failure_status(source, trace):
+            message = f"{source.program} ended with status {status}, so its figures may be incomplete"
             failed[source.device, source.program] = rules.PROGRAM_FAILED(
                 message, f"See {source.log} in the run's folder.", subjects=[source.device]
             )
     yield from failed.values()
+
+
+def _failed(trace: TraceData, figure: str, device: str) -> tuple[str, ...]:
+    own = [each for each in trace.manifest.sample_sources if (each.figure, each.device) == (figure, device)]
+    return tuple(source.program for source in own if _failure_status(source, trace))
+
+
+def _failure_status(source: SampleSource, trace: TraceData) -> int:
+    """The last status of a program that was allowed to end. Any other failure is a process that died."""
+    last = trace.programs.last_exits.get((source.device, source.program))
+    return last.status if last and last.is_finished else 0
 
 
 def _end_s(source: SampleSource, trace: TraceData) -> float:

@@ -87,6 +87,10 @@ class Facts(NamedTuple):
     stalls_were_partial: bool = False
     bad_sensors: tuple[str, ...] = ()
     """Each sensor that reported wrong values, with its mode."""
+    plain: bool = False
+    """Whether the network has only the user's own hosts and programs."""
+    failed_programs: tuple[str, ...] = ()
+    """Each as `ping on h1`."""
 
 
 class RunRow(NamedTuple):

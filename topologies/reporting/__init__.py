@@ -12,6 +12,7 @@ imports a view. Start with `shown_runs`, which loads what every view shows.
 - What does a view call a device? `device_labels`
 - What does `--tune` store and show? `tuning`
 - What if a spec has no sensors? `without_sensors`
+- What is shown of the figures of programs? `answer.programs`, `program_tables`, `charts.samples`
 - Where do the rows of `Run.signal` come from? `signal_levels`
 - How is something drawn? `charts`. Drawings of networks share `network_sketch` and `map_labels`, and maps to
   scale come from `site` and `site_files`.

@@ -31,6 +31,7 @@ from topologies.ranking.ties import tied
 from topologies.reporting import flows
 from topologies.reporting.answer.clients import only_clients
 from topologies.reporting.answer.decision import decide, deciding_criteria
+from topologies.reporting.answer.programs import is_own, main_criteria, own_figures
 from topologies.reporting.answer.viewers import FRESH, SOURCE_LOAD
 from topologies.reporting.power import is_about_batteries, shows_monthly_data
 from topologies.reporting.rows import PARTIAL, estimate_range
@@ -112,6 +113,7 @@ def entries(
         rows = [*_store(contenders, demotion=0), *_flows(contenders, summaries)]
     else:
         rows = [*_on_time_rates(contenders), *_network_and_storage(hardest_hit, summaries)]
+    rows += _programs(hardest_hit)
     for criterion in deciding_criteria(decide(runs)):
         rows = _with_deciding(rows, hardest_hit, criterion)
     rows = list(_without_repeats(rows))
@@ -119,17 +121,30 @@ def entries(
         chosen = SOURCE_LOAD
     if chosen:
         key = figures.BYTES.key if chosen.key == Cost.air_bytes_per_delivered.name else chosen.key
-        rows = _with_deciding(rows, hardest_hit, chosen._replace(column=key), priority=-1)
+        judged = not is_own(chosen, runs)
+        rows = _with_deciding(rows, hardest_hit, chosen._replace(column=key), priority=-1, judged=judged)
     return [*rows, *_verdicts(hardest_hit)]
 
 
+def _programs(contenders: Sequence[Contender]) -> Iterator[Entry]:
+    runs = figures.runs_of(contenders)
+    for name in own_figures(runs):
+        for priority, figure in enumerate(main_criteria(runs, name), start=1):
+            yield from _entry(figure.noun, contenders, figure, priority, judged=False)
+
+
 def _with_deciding(
-    rows: Sequence[Entry], contenders: Sequence[Contender], figure: Criterion, priority: int = 0
+    rows: Sequence[Entry],
+    contenders: Sequence[Contender],
+    figure: Criterion,
+    priority: int = 0,
+    *,
+    judged: bool = True,
 ) -> list[Entry]:
     """Give the figure's row this priority, or add such a row."""
     if any(row.key == figure.key for row in rows):
         return [row._replace(priority=priority) if row.key == figure.key else row for row in rows]
-    return [*rows, *_entry(figure.noun, contenders, figure, priority)]
+    return [*rows, *_entry(figure.noun, contenders, figure, priority, judged=judged)]
 
 
 def _without_repeats(rows: Sequence[Entry]) -> Iterator[Entry]:

@@ -99,6 +99,11 @@ def shown_runs(folders: Sequence[Path], names: Sequence[str] = ()) -> list[Shown
             summary, RunSchedule.read(folder), power_is_stated=run_states_power(folder, manifest)
         )
         facts = _with_faults(facts, manifest, summary, killed)
+        if not manifest.sink:
+            facts = facts._replace(plain=True)
+            if name == manifest.architecture:  # A plain network has no architecture to be named after.
+                name = manifest.name
+                summary = summary.called(name)
         if manifest.has_sensors and any(link.profile.startswith("lora-") for link in manifest.links):
             facts = facts._replace(uses_lora=True)
         has_lorawan = any(is_lorawan(link.profile) for link in manifest.links)
@@ -166,7 +171,18 @@ def facts_of(
         scheduled_by_kind={kind: fates.scheduled for kind, fates in ledger.by_kind.items()},
         ground=schedule.ground if schedule else None,
         too_short_for_traffic=is_too_short_for_traffic(summary),
+        failed_programs=failed_programs(summary),
     )
+
+
+def failed_programs(summary: Summary) -> tuple[str, ...]:
+    """The programs that died or ended with an error, in a run whose figures may depend on them."""
+    if summary.run.has_sensors and not summary.own_figures:
+        return ()
+    died = [f"{each.detail} on {each.subject}" for each in summary.outages if each.kind == "process-ended"]
+    parts = [part for figure in summary.own_figures.values() for part in figure.by_device.items()]
+    ended = [f"{program} on {device}" for device, part in parts for program in part.failed_programs]
+    return tuple(dict.fromkeys([*died, *ended]))
 
 
 def _shared_narrows_sensing(folder: Path, manifest: Manifest) -> bool:

@@ -5,7 +5,7 @@ It needs only `RunRow`s. Like the answer, the charts use the valid runs with the
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from itertools import product
 from math import inf
 
@@ -13,6 +13,7 @@ from topologies import figures
 from topologies.formats import age, battery_life, seconds
 from topologies.ranking import contenders as by
 from topologies.ranking.contenders import Contender, Criterion, RunRow
+from topologies.reporting.answer import programs
 from topologies.reporting.answer.decision import decide, deciding_criteria
 from topologies.reporting.answer.phrases import noun_of
 from topologies.reporting.answer.scope import objections
@@ -33,11 +34,21 @@ _PRIORITY_MAX = 2
 """Less important rows of the short table get no chart by default."""
 
 
-def chosen_figure(name: str, also_known: Sequence[str] = ()) -> Criterion:
-    """The numeric column of `summary.csv` that `--figure` names.
+def chosen_figure(
+    name: str, also_known: Sequence[str] = (), own: Mapping[str, Sequence[str]] | None = None
+) -> Criterion:
+    """The numeric column of `summary.csv` that `--figure` names. `own` has the devices of programs' figures.
 
     Raises InputError, whose hint may also suggest the names in `also_known`.
     """
+    own_columns = {
+        column.key: column
+        for figure, devices in (own or {}).items()
+        for device in ("", *devices)
+        for column in (programs.criterion(figure, statistic, device) for statistic in figures.STATISTICS)
+    }
+    if name in own_columns:
+        return own_columns[name]
     numeric = [
         key
         for key, column in figures.COLUMNS.items()
@@ -45,7 +56,7 @@ def chosen_figure(name: str, also_known: Sequence[str] = ()) -> Criterion:
     ]
     column = figures.named(name)
     if column is None or column.name not in numeric:
-        raise unknown("figure", name, [*also_known, *numeric], "--figure")
+        raise unknown("figure", name, [*own_columns, *also_known, *numeric], "--figure")
     kind = name.removeprefix(column.name)
     return by.compared(column, column.label.format(deadline="the deadline", kind=kind) or name, kind)
 
@@ -63,6 +74,7 @@ class Sweep:
         self.axes = [Axis(key, values_of(rows, key)) for key in by.swept_keys(rows)]
         # Curves run along the first numeric key.
         self.axes.sort(key=lambda axis: not are_numbers(axis.values))
+        self._own = programs.own_figures(rows)
         self._figure = figure
         self._headline = decide(rows)
         self._runs = [run for run in rows if not run.invalid and run.k == self._headline.victim_count]
@@ -106,11 +118,13 @@ class Sweep:
         if not self.axes or not self._runs:
             return
         x, *others = self.axes
-        for figure in [chosen_figure(self._figure)] if self._figure else self._default_figures():
+        for figure in (
+            [chosen_figure(self._figure, own=self._own)] if self._figure else self._default_figures()
+        ):
             is_time = figure.format in (seconds, age, battery_life)
             unit = figures.RATIO if figure.share else figures.Unit("s" if is_time else "", figure.format)
             noun = key_words(figure.noun) if "_" in figure.noun else figure.noun
-            title = noun[:1].upper() + noun[1:]
+            title = figure.noun if programs.is_own(figure, self._runs) else noun[:1].upper() + noun[1:]
             panels = {}
             for suffix, runs in self._slices(others[len(self._series_axes) :]):
                 series = by.grouped(runs, self._series_of)
@@ -120,7 +134,15 @@ class Sweep:
                 yield Curves(title + suffix, lines, x, unit, scale)
 
     def _default_figures(self) -> list[Criterion]:
-        """The rate, the figures that decide a winner, and the important rows of the short table."""
+        """The rate, the figures that decide a winner, the important rows of the short table, and own figures."""
+        own = []
+        has_faults = any(run.facts.devices_hit for run in self._runs)
+        for name in self._own:
+            main = programs.main_criteria(self._runs, name)
+            gap = programs.criterion(name, "gap_max_s")
+            own += [*main, gap] if has_faults and main and main[-1].key != gap.key else main
+        if programs.are_plain(self._runs):
+            return own or [by.compared(figures.Delivery.queue_dropped, figures.Delivery.queue_dropped.label)]
         headline = self._headline
         rate = headline.rate
         noun = "on-time rate among survivors" if rate is by.SURVIVORS else noun_of(rate, rate)
@@ -138,10 +160,11 @@ class Sweep:
             chosen[by.BATTERY_LIFE.key] = by.BATTERY_LIFE
         # The table has a row for each flow, but `summary.csv` has only their total.
         goodput = by.compared(figures.Flows.flow_goodput_kbps, "goodput of all flows")
-        return [figure for figure in (*chosen.values(), goodput) if by.ranked(headline.field, figure)]
+        return [figure for figure in (*chosen.values(), goodput, *own) if by.ranked(headline.field, figure)]
 
     def _series_of(self, run: RunRow) -> str:
-        return settings_words({axis.key: run.settings[axis.key] for axis in self._series_axes}) or run.name
+        words = settings_words({axis.key: run.settings[axis.key] for axis in self._series_axes})
+        return words if run.facts.plain else words or run.name
 
     def _slices(self, fixed: Sequence[Axis]) -> list[Contender]:
         """Group the runs by the values of these keys. A group's name is the end of its chart's title."""

@@ -9,17 +9,22 @@ from topologies.formats import run_span, run_time
 from topologies.metrics.summary import Summary
 from topologies.ranking.contenders import naming
 from topologies.reporting import flows
+from topologies.reporting.answer.programs import are_plain, own_figures, plain_answer
 from topologies.reporting.answer.sentences import answer
 from topologies.reporting.grouping import architectures, counted
 from topologies.reporting.rows import Line, Spread, flow_lines, store_lines
 from topologies.reporting.shown_runs import ShownRun
 
+TRAFFIC = {
+    "traffic": Figure("traffic.bytes_on_air", BYTES, label="bytes on all links"),
+    "packets": Figure("traffic.frames", COUNT, label="packets on all links"),
+    "lost": Figure("traffic.lost_frames", COUNT, label="packets lost on a link"),
+    "dropped by faults": Figure("traffic.cut_frames", COUNT, label="packets dropped by a fault", rare=True),
+    "dropped at queues": Delivery.queue_dropped,
+}
+"""By their headings in a plain network's table."""
 _FIGURES = (
-    Figure("traffic.bytes_on_air", BYTES, label="bytes on all links"),
-    Figure("traffic.frames", COUNT, label="packets on all links"),
-    Figure("traffic.lost_frames", COUNT, label="packets lost on a link"),
-    Figure("traffic.cut_frames", COUNT, label="packets dropped by a fault", rare=True),
-    Delivery.queue_dropped,
+    *TRAFFIC.values(),
     Delivery.collisions,
     Cost.load_max_over_mean,
     Cost.energy_mean_j,
@@ -39,16 +44,21 @@ def only_traffic(summaries: Sequence[Summary]) -> bool:
 
 def answer_to(runs: Sequence[ShownRun]) -> list[str]:
     """The sentences of the answer, also for runs that have nothing to rank."""
+    rows = [run.row for run in runs]
+    if are_plain(rows):
+        return answer(rows)
     blocked = flows.blocked([run.summary for run in runs])
     if only_traffic([run.summary for run in runs]):
-        name_of = naming([run.row for run in runs])
+        name_of = naming(rows)
         summaries = [run.summary.called(name_of(run.row)) for run in runs]
+        if own_figures(rows):
+            return [*plain_answer(rows), *flows.sentences(summaries), *blocked]
         return [
             *flows.sentences(summaries),
             *blocked,
             "The spec has no sensors, so only traffic and energy were measured.",
         ]
-    sentences = answer([run.row for run in runs])
+    sentences = answer(rows)
     # They follow the headline, because a small terminal drops the last sentences.
     return [*sentences[:1], *blocked, *sentences[1:]]
 

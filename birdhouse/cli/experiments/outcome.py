@@ -16,8 +16,10 @@ from birdhouse.cli.options import EXIT_UNMET
 from birdhouse.cli.tables import console
 from topologies.captures import read_analysis
 from topologies.reporting import without_sensors
+from topologies.reporting.answer.programs import are_plain
 from topologies.reporting.shown_runs import ShownRun, labels_of, shown_runs, states_power
 from topologies.reporting.terminal import table
+from topologies.reporting.terminal.programs import program_lines
 from topologies.reporting.terminal.screen import answer_lines, device_lines, footer, screen
 from topologies.results import Comparison, Run
 
@@ -25,7 +27,9 @@ from topologies.results import Comparison, Run
 def print_run(run: Run, *, show_all: bool) -> None:
     group = run.with_baseline()
     runs = shown_runs([member.folder for member in group.runs], group.names)
-    if show_all or without_sensors.only_traffic(group.summaries):
+    if runs[0].row.facts.plain:
+        _print_all([], runs, run.folder, show_all=show_all)
+    elif show_all or without_sensors.only_traffic(group.summaries):
         full_table = table.comparison(group.summaries, labels_of(runs), power_is_stated=states_power(runs))
         _print_all([full_table], runs, run.folder)
     else:
@@ -35,7 +39,9 @@ def print_run(run: Run, *, show_all: bool) -> None:
 def print_comparison(comparison: Comparison, *, show_all: bool, figure: str | None = None) -> None:
     runs = shown_runs([run.folder for run in comparison.runs], comparison.names())
     tables = comparison_tables(comparison, labels_of(runs), power_is_stated=states_power(runs))
-    if without_sensors.only_traffic([run.summary for run in runs]):
+    if are_plain([run.row for run in runs]):
+        _print_all([], runs, comparison.folder, show_all=show_all or "_of_" in (figure or ""))
+    elif without_sensors.only_traffic([run.summary for run in runs]):
         _print_all(tables, runs, comparison.folder)
     elif not show_all:
         print_lines(screen(runs, comparison.folder, figure))
@@ -57,13 +63,17 @@ def answer_of(comparison: Comparison) -> list[str]:
     return without_sensors.answer_to(shown_runs([run.folder for run in comparison.runs], comparison.names()))
 
 
-def _print_all(tables: Iterable[Table], runs: Sequence[ShownRun], folder: Path) -> None:
+def _print_all(
+    tables: Iterable[Table], runs: Sequence[ShownRun], folder: Path, *, show_all: bool = True
+) -> None:
     from birdhouse.cli.analysis.job_tables import print_run_jobs  # imports the job engine
 
     print_lines([*answer_lines(runs), Text()])
     for further_table in tables:
         console().print(further_table)
-    print_lines(device_lines(runs))
+    print_lines(program_lines(runs, show_all=show_all))
+    if not are_plain([run.row for run in runs]):
+        print_lines(device_lines(runs))
     analyses = {}
     for run in runs:
         analysis = read_analysis(run.folder)

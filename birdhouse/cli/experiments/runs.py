@@ -49,7 +49,7 @@ PlotOption = Annotated[
     Path | None,
     typer.Option(
         metavar="FILE",
-        help="Save a sweep's chart as an .svg, .png or .pdf file.",
+        help="Save the chart of a sweep, or of a run's samples, as an .svg, .png or .pdf file.",
         rich_help_panel=STUDIES,
     ),
 ]
@@ -221,17 +221,18 @@ def report(
     figure: FigureOption = None,
     plot: PlotOption = None,
 ) -> None:
-    """Write a report from the folders of earlier runs, or with --plot the chart of a comparison."""
+    """Write a report from the folders of earlier runs, or with --plot the chart of a sweep or a run."""
     with loading():
         from topologies import api
+        from topologies.results import load
 
     if figure and not plot:
         raise InputError("needs --plot", key="--figure", hint="add --plot chart.pdf")
     if plot:
-        if len(folders) > 1 or not (folders[0] / api.Comparison.FILE).exists():
-            raise InputError("needs the folder of one comparison", key="--plot")
+        if len(folders) > 1:
+            raise InputError("needs the folder of one run or one comparison", key="--plot")
         with owned_by_caller(plot):
-            api.Comparison(folders[0]).plot(plot, figure)
+            load(folders[0]).plot(plot, figure)
         print(plot)
         if out is None:
             return

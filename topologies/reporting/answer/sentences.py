@@ -41,6 +41,7 @@ from topologies.reporting.answer.phrases import (
     noun_of,
     sentence,
 )
+from topologies.reporting.answer.programs import are_plain, doubts, plain_answer
 from topologies.reporting.answer.result import rate_of_all, result_clauses
 from topologies.reporting.answer.store import store_clauses
 from topologies.reporting.answer.sweep import trend_keys
@@ -60,11 +61,14 @@ HEADLINE_SENTENCES = 2
 
 def answer(rows: Sequence[RunRow]) -> list[str]:
     """Return the headline, and then sentences that qualify it."""
+    if are_plain(rows):
+        return plain_answer(rows)
     ip_runs = lorawan.ip_runs(rows)
     if not ip_runs:
-        return _sentences(rows)
+        opening, *details = _sentences(rows)
+        return [opening, *doubts(rows), *details]
     opening, *details = _sentences(lorawan.competitors(rows))
-    return [opening, sentence(lorawan.ip_clause(ip_runs)), *details]
+    return [opening, *doubts(rows), sentence(lorawan.ip_clause(ip_runs)), *details]
 
 
 def _sentences(rows: Sequence[RunRow]) -> list[str]:

@@ -58,7 +58,7 @@ def _draw_curves(figure: Figure, panels: Sequence[Curves], palette: ImagePalette
         axes = _add_axes(figure, (rows, columns, number), panel.title, panel_inches)
         keys = _curves(axes, panel, palette, panel_inches) | keys
     width_inches = columns * panel_inches
-    legend_inches = _add_legend(figure, keys, width_inches)
+    legend_inches = add_legend(figure, keys, width_inches)
     figure.set_size_inches(width_inches, rows * _CURVES_INCHES + legend_inches)
 
 
@@ -88,9 +88,9 @@ def _curves(axes: Axes, panel: Curves, palette: ImagePalette, width_inches: floa
     return drawn
 
 
-def _add_legend(figure: Figure, keys: dict[str, Line2D], width_inches: float) -> float:
+def add_legend(figure: Figure, keys: dict[str, Line2D], width_inches: float) -> float:
     """Name the series above the panels, and return the height that this takes."""
-    if not keys:
+    if not any(keys):  # The only series of a plain network has no name.
         return 0.0
     room_letters = int(width_inches / _LETTER_INCHES)
     names = [fill(name, room_letters - _LEGEND_KEY_LETTERS) for name in keys]

@@ -40,7 +40,7 @@ def age(summaries: Sequence[Summary], palette: Palette, width_px: float = PAGE_P
         return times, np.array(ages.mean_s, dtype=np.float64)
 
     drawings = {}
-    for frame, canvas in _frames(summaries, width_px):
+    for frame, canvas in frames(summaries, width_px):
         _lines(canvas, summaries, series, palette, step=False)
         canvas.axes.set_ylim(bottom=0)
         canvas.axes.locator_params(axis="y", nbins=5)
@@ -55,7 +55,7 @@ def age(summaries: Sequence[Summary], palette: Palette, width_px: float = PAGE_P
 def delivery(summaries: Sequence[Summary], palette: Palette, width_px: float = PAGE_PX) -> dict[str, str]:
     """Share delivered within the deadline, by the time of observation."""
     drawings = {}
-    for frame, canvas in _frames(summaries, width_px):
+    for frame, canvas in frames(summaries, width_px):
         _lines(canvas, summaries, on_time_series, palette, step=True)
         canvas.percent_axis(top=1.04)
         drawings[frame] = canvas.svg(f"delivery-{frame}", "Delivery within the deadline over time", palette)
@@ -87,7 +87,7 @@ def throughput(summaries: Sequence[Summary], palette: Palette) -> dict[str, str]
         if run.changes:
             changes.update((change.at_s, change.label) for change in run.changes.each)
     drawings = {}
-    for frame, canvas in _frames(summaries, PAGE_PX):
+    for frame, canvas in frames(summaries, PAGE_PX):
         axes = canvas.axes
         _lines(canvas, summaries, series, palette, step=True)
         _, top_per_s = axes.get_ylim()
@@ -119,7 +119,7 @@ def write_waits(summaries: Sequence[Summary], palette: Palette, width_px: float 
     never_s = max(finite_s) * 10
     infinity = never_s if None in waits_s else None
     drawings = {}
-    for frame, canvas in _frames(summaries, width_px):
+    for frame, canvas in frames(summaries, width_px):
         for name, runs in architectures(summaries).items():
             _draw_waits(canvas, name, runs, palette, low_s, never_s)
         canvas.log_axis(canvas.axes.yaxis, low_s, never_s * 0.3, SECONDS, infinity=infinity)
@@ -173,15 +173,22 @@ def fault_shares(summaries: Sequence[Summary]) -> list[tuple[float, float, float
     return periods
 
 
-def _frames(summaries: Sequence[Summary], wide_px: float) -> Iterator[tuple[str, Canvas]]:
-    """Yield the wide and the narrow chart, with their time axis and the faults but without data."""
+def frames(
+    summaries: Sequence[Summary], wide_px: float, names: Sequence[str] | None = None
+) -> Iterator[tuple[str, Canvas]]:
+    """Yield the wide and the narrow chart, with their time axis and the faults but without data.
+
+    The right margin has room for `names`, which default to the architectures.
+    """
+    if names is None:
+        names = list(architectures(summaries))
     shares = fault_shares(summaries)
     losses_s = sorted({loss.at_s for run in summaries for loss in run.disk_losses})
     first_s, last_s = _time_range(summaries, losses_s)
     named_faults = shared_faults(summaries)
     for frame, width_px, height_px in (("wide", wide_px, 270), ("narrow", _NARROW_PX, 230)):
         # A phone has no room for names beside the lines, and relies on the legend.
-        line_names = list(architectures(summaries)) if frame == "wide" else []
+        line_names = names if frame == "wide" else []
         right_px = label_margin_px(line_names, width_px)
         labels = outage_labels(named_faults, first_s, last_s, width_px - _LEFT_PX - right_px, right_px)
         above_px = LINE_PX * max((label.line for label in labels), default=0)

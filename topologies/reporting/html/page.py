@@ -16,6 +16,7 @@ from topologies.metrics.summary import Summary
 from topologies.ranking.contenders import BYTES, Criterion, swept_keys
 from topologies.reporting import late_runs, without_sensors
 from topologies.reporting.answer.decision import Headline, decide
+from topologies.reporting.answer.programs import are_plain
 from topologies.reporting.answer.result import main_criterion
 from topologies.reporting.charts import distributions as charts
 from topologies.reporting.charts import network_traffic as drawing
@@ -30,12 +31,14 @@ from topologies.reporting.html.batteries import batteries
 from topologies.reporting.html.jobs import job_sections
 from topologies.reporting.html.key_table import is_about_storage, key_table
 from topologies.reporting.html.ledger import accounts, fault_rows
+from topologies.reporting.html.programs import programs_section
 from topologies.reporting.html.ranking import ranking
 from topologies.reporting.html.store import store_section
 from topologies.reporting.html.sweep import sweep_charts, sweep_table
 from topologies.reporting.html.templates import render_page
 from topologies.reporting.html.verification import verification
 from topologies.reporting.playback.section import playback_section
+from topologies.reporting.program_tables import plain_facts
 from topologies.reporting.robustness import robustness_of
 from topologies.reporting.rows import Line, left_out, lines, without_batteries
 from topologies.reporting.shown_runs import ShownRun, cards_of_runs, labels_of, states_power
@@ -68,7 +71,12 @@ def render(
     with rare_collections():  # importing matplotlib and drawing create many long-lived objects
         sweep = sweep_charts(Sweep(rows, figure)) if swept_keys(rows) else None
         playback = playback_section(shown)
-        if without_sensors.applies(everything):
+        programs = programs_section(shown)
+        if are_plain(rows):
+            template = "plain"
+            validities = _runs_by_validity([(run.manifest, run.summary) for run in shown])
+            values = {"facts": plain_facts(shown), "runs_by_validity": validities}
+        elif without_sensors.applies(everything):
             template = "without_sensors"
             values = _sensorless_results(everything, palette, power_is_stated=states_power(shown))
         elif sweep and len({row.name for row in rows}) > 1:
@@ -83,6 +91,7 @@ def render(
         palette=palette,
         sweep=sweep,
         playback=playback,
+        programs=programs,
         fabric=fabric_label(everything),
         answer=without_sensors.answer_to(shown),
         diagnostics=diagnostics_of(shown, warnings),

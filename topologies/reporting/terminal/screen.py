@@ -36,6 +36,7 @@ from topologies.reporting.answer.clients import THROUGHPUT, only_clients
 from topologies.reporting.answer.decision import OUTAGES, decide
 from topologies.reporting.answer.main_reasons import main_reason, main_storage_reason
 from topologies.reporting.answer.phrases import in_some, listed
+from topologies.reporting.answer.programs import own_figures
 from topologies.reporting.answer.sentences import answer
 from topologies.reporting.device_labels import DeviceLabels
 from topologies.reporting.grouping import architectures, counted, fabric_label
@@ -48,6 +49,7 @@ from topologies.reporting.power import (
     main_parts,
     shortest_life,
 )
+from topologies.reporting.program_tables import fault_notes
 from topologies.reporting.shown_runs import ShownRun, cards_of_runs, labels_of, states_power
 from topologies.reporting.sweep import chosen_figure
 from topologies.reporting.terminal.card_lines import card_lines
@@ -103,7 +105,9 @@ class _Content:
         self._names = headings(contenders)
         most_victims = max(row.k for row in rows)
         hardest_hit = [run.summary for run in runs if run.row.k == most_victims]
-        figures = entries(contenders, hardest_hit, chosen_figure(figure) if figure else None)
+        figures = entries(
+            contenders, hardest_hit, chosen_figure(figure, own=own_figures(rows)) if figure else None
+        )
         self._figures = [entry._replace(label=labels.in_text(entry.label)) for entry in figures]
         while len(self._figures) > FIGURES_MAX and least_important(self._figures).priority:
             self._figures.remove(least_important(self._figures))
@@ -123,6 +127,7 @@ class _Content:
             *notes(_drifting_replays(runs), priority=1),
             *notes(_battery(runs_with_card), priority=1),
             *notes(_battery_range(older_runs), priority=1),
+            *notes(fault_notes(runs), priority=2),
             *notes(_causes(contenders), priority=3),
             *notes(_assumed_loss(runs), priority=3),
             *notes(_power(older_runs), priority=4),

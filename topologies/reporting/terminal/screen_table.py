@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 import textwrap
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 from rich.cells import cell_len
 from rich.text import Text
@@ -26,7 +26,7 @@ def side_by_side(names: Sequence[str], entries: Sequence[Entry], width: int) -> 
     on_one_line = [[name] for name in names]
     on_several_lines = [re.split(r"(?<=[/=-])", name) for name in names]  # break after /, = and -
     for headings in (on_one_line, on_several_lines):
-        lines = _laid_out([[], *headings], rows, best)
+        lines = laid_out([[], *headings], rows, best)
         if max(line.cell_len for line in lines) <= width:
             return lines
     return None
@@ -42,7 +42,7 @@ def one_below_another(
         headings = [textwrap.wrap(entry.label.strip(), 10, break_long_words=False) for entry in shown]
         rows = [[name, *(entry.cells[n] for entry in shown)] for n, name in enumerate(names)]
         best = {(row, column + 1) for column, entry in enumerate(shown) for row in sorted(entry.best)}
-        lines = _laid_out([keys, *headings], rows, best)
+        lines = laid_out([keys, *headings], rows, best)
         if len(shown) == 1 or max(line.cell_len for line in lines) <= width:
             return lines, shown
         shown.remove(least_important(shown))
@@ -73,8 +73,8 @@ def _shortened_names(names: Sequence[str], width: int) -> tuple[list[str], list[
     return keys, short_names
 
 
-def _laid_out(
-    headings: Sequence[Sequence[str]], rows: Sequence[Sequence[str]], bold: set[tuple[int, int]]
+def laid_out(
+    headings: Sequence[Sequence[str]], rows: Sequence[Sequence[str]], bold: Collection[tuple[int, int]] = ()
 ) -> list[Text]:
     """Align a table. `headings` has the lines above each column, and `bold` each best (row, column)."""
     depth = max(map(len, headings))

@@ -1,0 +1,135 @@
+"""Words the figures of a user's programs. There is no winner, because their better direction is unknown."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from topologies import figures
+from topologies.ranking.contenders import Contender, Criterion, RunRow, compared, grouped, runs_of, swept_keys
+from topologies.reporting.answer.phrases import listed, naming_in_words, sentence
+from topologies.reporting.answer.sweep import values_of
+from underlay.wording import counted
+
+_HEADLINE_FIGURES = 3
+
+
+def are_plain(rows: Sequence[RunRow]) -> bool:
+    return bool(rows) and all(run.facts.plain for run in rows)
+
+
+def own_figures(rows: Sequence[RunRow]) -> dict[str, list[str]]:
+    """The devices of each figure that the runs' programs have."""
+    devices: dict[str, list[str]] = {}
+    for column in dict.fromkeys(column for run in rows for column in run.row):
+        stem, _, device = column.partition("_of_")
+        if device and stem.endswith("_gap_max_s"):
+            devices.setdefault(stem.removesuffix("_gap_max_s"), []).append(device)
+    return devices
+
+
+def is_own(figure: Criterion, rows: Sequence[RunRow]) -> bool:
+    return figures.named(figure.key, own_figures(rows)) is not figures.named(figure.key)
+
+
+def criterion(figure: str, statistic: str, device: str = "") -> Criterion:
+    """One of `figures.STATISTICS`, of one device or of all."""
+    column = figures.own_columns([figure])[f"{figure}_{statistic}{'_of_' if device else ''}"]
+    return compared(column, column.label.format(kind=device), device)
+
+
+def main_criteria(rows: Sequence[RunRow], figure: str) -> list[Criterion]:
+    """The median and p99 of samples with values, else their count and longest gap. Empty without samples."""
+    if any(run.row.get(f"{figure}_median") is not None for run in rows):
+        return [criterion(figure, "median"), criterion(figure, "p99")]
+    if any(run.row.get(f"{figure}_count") for run in rows):
+        return [criterion(figure, "count"), criterion(figure, "gap_max_s")]
+    return []
+
+
+def points(rows: Sequence[RunRow]) -> list[Contender]:
+    """The runs by their swept values, in ascending order. INVALID runs count only where there are no others."""
+    orders = {key: values_of(rows, key) for key in swept_keys(rows)}
+    ordered = sorted(rows, key=lambda run: [order.index(run.settings[key]) for key, order in orders.items()])
+    everything = grouped(ordered, naming_in_words(rows))
+    return [point.without_invalid() if point.without_invalid().runs else point for point in everything]
+
+
+def plain_answer(rows: Sequence[RunRow]) -> list[str]:
+    """The headline, which begins with whatever makes the figures doubtful, and further sentences."""
+    field = points(rows)
+    own = own_figures(rows)
+    results = [text for figure in own for text in _result(field, figure)]
+    opening = [*_invalid(rows, field), *doubts(rows)]
+    if results:
+        start = f"From {field[0].name} to {field[-1].name}: " if len(field) > 1 else ""
+        opening.append(f"{start}{'; '.join(results[:_HEADLINE_FIGURES])}.")
+    if not own:
+        opening.append("No program has figures, so only traffic was measured.")
+    return [" ".join(opening), *(f"{text}." for text in results[_HEADLINE_FIGURES:])]
+
+
+def doubts(rows: Sequence[RunRow]) -> Iterator[str]:
+    """A sentence for the programs that failed, and one for each figure that matched nothing somewhere."""
+
+    def among(affected: Sequence[RunRow]) -> str:
+        return f" in {len(affected)} of {len(rows)} runs" if len(affected) < len(rows) else ""
+
+    failing = [run for run in rows if run.facts.failed_programs]
+    if failing:
+        names = list(dict.fromkeys(name for run in failing for name in run.facts.failed_programs))
+        noun = "program" if len(names) == 1 else "programs"
+        yield f"The {noun} {listed(names)} FAILED{among(failing)}."
+    for figure, devices in own_figures(rows).items():
+        columns = {device: f"{figure}_count_of_{device}" for device in devices}
+        silent = [device for device in devices if any(run.row.get(columns[device]) == 0 for run in rows)]
+        if silent:
+            affected = [run for run in rows if any(run.row.get(columns[device]) == 0 for device in silent)]
+            yield f"No line matched {figure} on {listed(silent)}{among(affected)}."
+
+
+def _invalid(rows: Sequence[RunRow], field: Sequence[Contender]) -> Iterator[str]:
+    invalid = sum(run.invalid for run in rows)
+    shown = [point.name for point in field if point.runs[0].invalid]
+    if invalid == len(rows):
+        yield f"{'The run is' if invalid == 1 else 'All runs are'} INVALID, so the figures are unreliable."
+    elif shown:
+        yield f"The figures of {listed(shown)} are unreliable, because they have only INVALID runs."
+    elif invalid:
+        yield sentence(f"the figures leave out {counted(invalid, 'INVALID run')}")
+
+
+def _result(field: Sequence[Contender], figure: str) -> Iterator[str]:
+    """A clause on the figure's values, or on how they change. None if it has no samples."""
+    criteria = main_criteria(runs_of(field), figure)
+    if not criteria:
+        return
+    main, second = criteria
+    has_values = main.key.endswith("_median")
+    first, *others = field
+    if others:
+        subject = f"the median of {figure}" if has_values else f"the number of {figure} samples"
+        text = f"{subject} {_change(field, main)}"
+        yield text if has_values else f"{text}, and their longest gap {_change(field, second)}"
+    elif has_values:
+        yield f"{figure} has a median of {_text(first, main)} and a p99 of {_text(first, second)}"
+    else:
+        amount = _text(first, main)
+        noun = "sample" if amount == "1" else "samples"
+        yield f"{figure} has {amount} {noun}, with a longest gap of {_text(first, second)}"
+
+
+def _change(field: Sequence[Contender], figure: Criterion) -> str:
+    """The first and the last value, and any between them that lies clearly outside their range."""
+    text = f"goes from {_text(field[0], figure)} to {_text(field[-1], figure)}"
+    means = {point.name: mean for point in field if (mean := point.mean(figure)) is not None}
+    ends = [means[point.name] for point in (field[0], field[-1]) if point.name in means]
+    for extreme in (max, min) if ends else ():
+        name = extreme(means, key=lambda name: means[name])
+        if figure.differs([abs(means[name]), abs(extreme(ends))]):
+            text += f" (but {figure.format(means[name])} with {name})"
+    return text
+
+
+def _text(point: Contender, figure: Criterion) -> str:
+    mean = point.mean(figure)
+    return "none" if mean is None else figure.format(mean)
