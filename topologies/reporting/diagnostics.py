@@ -20,10 +20,12 @@ def diagnostics_of(runs: Sequence[ShownRun], extra: Iterable[Diagnostic] = ()) -
     diagnostics = list(extra)
     for parent in dict.fromkeys(run.folder.parent for run in runs):
         diagnostics += incompleteness(parent)
+    several_names = len({run.name for run in runs}) > 1
     for run in runs:
+        names = () if run.row.facts.plain and not several_names else (run.name,)
         for diagnostic in _of_run(run):
             if diagnostic.architectures:
-                diagnostics.append(replace(diagnostic, architectures=(run.name,)))
+                diagnostics.append(replace(diagnostic, architectures=names))
             else:
                 diagnostics.append(diagnostic)
     diagnostics += failed_machine_diagnostics([(run.manifest, run.summary) for run in runs])

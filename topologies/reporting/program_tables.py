@@ -1,4 +1,4 @@
-"""The tables of a user's programs, for all views: their figures, the faults' gaps, and a plain network's traffic."""
+"""The tables of a user's programs, for all views: figures, gaps at faults, and a plain network's traffic."""
 
 from __future__ import annotations
 
@@ -15,7 +15,8 @@ from topologies.reporting.rows import PARTIAL, Format, Spread, estimate_range
 from topologies.reporting.shown_runs import ShownRun
 from topologies.reporting.without_sensors import TRAFFIC
 
-_NOTES_MAX = 5
+_GAPS_MAX = 5
+"""How many gaps a short view of several runs, or of a run with sensors, shows."""
 
 
 class Grid(NamedTuple):
@@ -29,7 +30,8 @@ class Grid(NamedTuple):
 
 def grids(runs: Sequence[ShownRun], rows_max: int | None = None) -> list[Grid]:
     """The tables that have rows. Beyond `rows_max`, single devices and the shorter gaps are left out."""
-    tables = [figure_grid(runs), fault_grid(runs, rows_max)]
+    gaps_max = _GAPS_MAX if rows_max and len(runs) > 1 else rows_max
+    tables = [figure_grid(runs), fault_grid(runs, gaps_max)]
     if rows_max and len(tables[0].rows) > rows_max:
         tables[0] = figure_grid(runs, by_device=False)
     if are_plain([run.row for run in runs]):
@@ -97,11 +99,11 @@ def fault_grid(runs: Sequence[ShownRun], rows_max: int | None = None) -> Grid:
 def fault_notes(runs: Sequence[ShownRun]) -> Iterator[str]:
     """The longest gaps of `fault_grid`, for a view that has no room for another table."""
     entries = sorted(_fault_entries(runs), key=lambda entry: -entry.longest_s)
-    for entry in entries[:_NOTES_MAX]:
+    for entry in entries[:_GAPS_MAX]:
         parts = [f"{label.strip()}: longest gap {gap}, {_as_clause(end)}" for label, gap, end in entry.rows]
         yield f"{entry.heading}, {'; '.join(parts)}"
-    if entries[_NOTES_MAX:]:
-        yield f"The report has {len(entries) - _NOTES_MAX} more gaps during faults."
+    if entries[_GAPS_MAX:]:
+        yield f"The report has {len(entries) - _GAPS_MAX} more gaps during faults."
 
 
 def _as_clause(cell: str) -> str:
@@ -117,16 +119,20 @@ class _FaultEntry(NamedTuple):
 
 def _fault_entries(runs: Sequence[ShownRun]) -> Iterator[_FaultEntry]:
     name_of = naming([run.row for run in runs])
+    several_names = len({name_of(run.row) for run in runs}) > 1
+    several_seeds = len({run.row.seed for run in runs}) > 1
     for run in runs:
         which = ""
-        if len({name_of(other.row) for other in runs}) > 1:
+        if several_names:
             which += f", {name_of(run.row)}"
-        if len({other.row.seed for other in runs}) > 1:
+        if several_seeds:
             which += f", seed {run.row.seed}"
         if run.row.invalid:
             which += " (INVALID)"
         for name, figure in run.summary.own_figures.items():
             for n, gap in enumerate(figure.faults):
+                if not figure.statistics.count:  # The answer says so.
+                    continue
                 gaps = {gap.outage.label: gap, **_worst_device(figure, n)}
                 rows: list[Sequence[str]] = [[f"  {label}", *_gap_cells(gap)] for label, gap in gaps.items()]
                 yield _FaultEntry(name + which, rows, max(gap.gap_max_s or 0.0 for gap in gaps.values()))

@@ -102,7 +102,7 @@ def shown_runs(folders: Sequence[Path], names: Sequence[str] = ()) -> list[Shown
         if not manifest.sink:
             facts = facts._replace(plain=True)
             if name == manifest.architecture:  # A plain network has no architecture to be named after.
-                name = manifest.name
+                name = manifest.heading
                 summary = summary.called(name)
         if manifest.has_sensors and any(link.profile.startswith("lora-") for link in manifest.links):
             facts = facts._replace(uses_lora=True)

@@ -134,7 +134,7 @@ class Sweep:
                 yield Curves(title + suffix, lines, x, unit, scale)
 
     def _default_figures(self) -> list[Criterion]:
-        """The rate, the figures that decide a winner, the important rows of the short table, and own figures."""
+        """The rate, the figures that decide a winner, important rows of the short table, and own figures."""
         own = []
         has_faults = any(run.facts.devices_hit for run in self._runs)
         for name in self._own:

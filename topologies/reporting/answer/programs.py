@@ -8,6 +8,7 @@ from topologies import figures
 from topologies.ranking.contenders import Contender, Criterion, RunRow, compared, grouped, runs_of, swept_keys
 from topologies.reporting.answer.phrases import listed, naming_in_words, sentence
 from topologies.reporting.answer.sweep import values_of
+from topologies.reporting.swept_keys import key_words, value_words
 from underlay.wording import counted
 
 _HEADLINE_FIGURES = 3
@@ -47,7 +48,7 @@ def main_criteria(rows: Sequence[RunRow], figure: str) -> list[Criterion]:
 
 
 def points(rows: Sequence[RunRow]) -> list[Contender]:
-    """The runs by their swept values, in ascending order. INVALID runs count only where there are no others."""
+    """The runs by swept values, in ascending order. INVALID runs count only if a point has no others."""
     orders = {key: values_of(rows, key) for key in swept_keys(rows)}
     ordered = sorted(rows, key=lambda run: [order.index(run.settings[key]) for key, order in orders.items()])
     everything = grouped(ordered, naming_in_words(rows))
@@ -61,8 +62,7 @@ def plain_answer(rows: Sequence[RunRow]) -> list[str]:
     results = [text for figure in own for text in _result(field, figure)]
     opening = [*_invalid(rows, field), *doubts(rows)]
     if results:
-        start = f"From {field[0].name} to {field[-1].name}: " if len(field) > 1 else ""
-        opening.append(f"{start}{'; '.join(results[:_HEADLINE_FIGURES])}.")
+        opening.append(f"{_range(field)}{'; '.join(results[:_HEADLINE_FIGURES])}.")
     if not own:
         opening.append("No program has figures, so only traffic was measured.")
     return [" ".join(opening), *(f"{text}." for text in results[_HEADLINE_FIGURES:])]
@@ -96,6 +96,17 @@ def _invalid(rows: Sequence[RunRow], field: Sequence[Contender]) -> Iterator[str
         yield f"The figures of {listed(shown)} are unreliable, because they have only INVALID runs."
     elif invalid:
         yield sentence(f"the figures leave out {counted(invalid, 'INVALID run')}")
+
+
+def _range(field: Sequence[Contender]) -> str:
+    """The start of a sentence on the change from the first to the last point. Empty for a single point."""
+    if len(field) == 1:
+        return ""
+    match swept_keys(runs_of(field)):
+        case [key]:
+            first, last = (value_words(key, point.runs[0].settings[key]) for point in (field[0], field[-1]))
+            return f"As {key_words(key)} goes from {first} to {last}, "
+    return f"From {field[0].name} to {field[-1].name}: "
 
 
 def _result(field: Sequence[Contender], figure: str) -> Iterator[str]:

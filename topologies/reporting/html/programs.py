@@ -15,7 +15,7 @@ _RUNS_MAX = 8
 
 
 def programs_section(shown: Sequence[ShownRun]) -> dict[str, Any]:
-    """The charts show the first run at each point of a sweep. Of many points, the first and last are drawn."""
+    """The charts show the first run at each point of a sweep. Of many points, only the ends are drawn."""
     field = points([run.row for run in shown])
     drawn = field if len(field) <= _RUNS_MAX else [field[0], field[-1]]
     palette = Palette(source.device for run in shown for source in run.manifest.sample_sources)

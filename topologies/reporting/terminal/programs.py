@@ -12,7 +12,6 @@ from topologies.reporting.shown_runs import ShownRun, labels_of
 from topologies.reporting.terminal.screen import WIDTH, wrapped
 from topologies.reporting.terminal.screen_table import laid_out
 from topologies.reporting.verdicts import unmet_expectations
-from underlay.wording import printable
 
 ROWS_MAX = 16
 """Without `--details`."""
@@ -25,7 +24,7 @@ def program_lines(runs: Sequence[ShownRun], *, show_all: bool) -> Iterator[Text]
     if is_plain:
         yield from wrapped(" · ".join([runs[0].manifest.heading, *plain_facts(runs)]))
     for grid in grids(runs, None if show_all else ROWS_MAX):
-        rows = [[printable(labels.in_text(label)), *cells] for label, *cells in grid.rows]
+        rows = [[labels.in_text(label), *cells] for label, *cells in grid.rows]
         lines = laid_out([[heading] for heading in grid.headings], rows)
         if max(line.cell_len for line in lines) > WIDTH:
             lines = laid_out([heading.split(maxsplit=1) for heading in grid.headings], rows)

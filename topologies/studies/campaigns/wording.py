@@ -239,6 +239,8 @@ def _run_row(campaign: CampaignFolder, outcome: Outcome) -> RunRow:
             too_short_for_traffic=outcome.too_short_for_traffic,
             private_links=outcome.private_links,
             lost_sources=outcome.lost_sources,
+            plain=campaign.grid.points[0].spec.is_plain,
+            failed_programs=outcome.failed_programs,
         ),
         exact=has_all_seeds and campaign.is_exact(outcome.number),
     )
