@@ -8,14 +8,14 @@ from pathlib import Path
 from topologies.planning.experiment import Experiment
 from topologies.reporting.charts.images import format_of
 from topologies.reporting.sweep import chosen_figure
-from topologies.running.grid import Settings
+from topologies.running.grid import Point, Settings
 from underlay.errors import InputError
 
 
-def check_figure(figure: str, experiments: Iterable[Experiment], also_known: Sequence[str] = ()) -> None:
+def check_figure(figure: str, planned: Iterable[Experiment | Point], also_known: Sequence[str] = ()) -> None:
     """Raises InputError unless the runs will have this column."""
     own: dict[str, list[str]] = {}
-    for experiment in experiments:
+    for experiment in planned:
         for n, program in enumerate(experiment.spec.program):
             for name in program.figures:
                 devices = experiment.topology.devices(program.devices, f"program[{n}].devices")

@@ -19,8 +19,11 @@ def pings(times_s, value=10.0):
     return [(t_s, f"64 bytes from hub: time={value} ms") for t_s in times_s]
 
 
-def printed_run(folder, lines, *, exits=(), expect=None, **spec):
-    """`lines` has the times and texts of each device. `exits` has the time, device and status of programs."""
+def printed_run(folder, lines, *, exits=(), expect=None, plain=False, **spec):
+    """`lines` has the times and texts of each device. `exits` has the time, device and status of programs.
+
+    `plain` disguises the run as one of a plain network.
+    """
     spec = {
         "duration_s": 20,
         "architectures": ["unconfirmed"],
@@ -39,6 +42,8 @@ def printed_run(folder, lines, *, exits=(), expect=None, **spec):
     write_samples(sources, folder, manifest.duration_s)
     manifest.write(folder)
     summarize(folder)
+    if plain:
+        replace(manifest, architecture="plain", sink="", has_sensors=False).write(folder)
     return birdhouse.load(folder)
 
 

@@ -161,7 +161,12 @@ def _settings(a: Manifest, b: Manifest) -> tuple[Setting, ...]:
     settings = []
     for name in differing:
         old, new = before[name], after[name]
-        if name in ("devices", "links", "notes"):  # The whole network is too long to show twice.
+        if name in (
+            "devices",
+            "links",
+            "notes",
+            "sample_sources",
+        ):  # The whole network is too long to show twice.
             settings.append(Setting(name, f"{len(old)} {name}", f"{len(new)} {name}, changed"))
         else:
             settings.append(Setting(name, old, new))
@@ -171,8 +176,8 @@ def _settings(a: Manifest, b: Manifest) -> tuple[Setting, ...]:
 def _changes(a: Summary, b: Summary, across_fabrics: bool) -> tuple[Change, ...]:
     before, after = a.row, b.row
     changes = []
-    for name, value in before.items():
-        other = after.get(name)
+    for name in before | after:
+        value, other = before.get(name), after.get(name)
         if isinstance(value, str | bool) or isinstance(other, str | bool) or name == "seed":
             continue
         relative = None

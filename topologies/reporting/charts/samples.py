@@ -170,7 +170,9 @@ def _draw(
     axes.set_yticks(lanes[: len(names)], names, parse_math=False)
     axes.grid(visible=False)
     if not any(len(series.times_s) for series in by_device.values()):
-        axes.text(0.5, 0.5, "no line matched", ha="center", color=MUTED, size=TEXT_PT, transform=axes.transAxes)
+        axes.text(
+            0.5, 0.5, "no line matched", ha="center", color=MUTED, size=TEXT_PT, transform=axes.transAxes
+        )
     return lines
 
 

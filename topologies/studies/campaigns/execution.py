@@ -15,12 +15,11 @@ import msgspec
 from msgspec.structs import replace
 
 from topologies.arguments import whole
-from topologies.figures import named
 from topologies.formats import seconds
 from topologies.protocols.source import keep_copies
 from topologies.results import write_csv
 from topologies.running.fabrics import measures_programs
-from topologies.running.grid import check_sweep, swept
+from topologies.running.grid import Point, check_sweep, swept
 from topologies.running.interrupts import keeping
 from topologies.running.parallel import dask_workers, local_workers, worker_count
 from topologies.running.runner import OnMessage, quiet, warnings_to
@@ -113,7 +112,7 @@ def campaign(
     count = _local_worker_count(workers, emulated=emulated)
     out_folder = None if out is None else Path(out)
     grid = NumberedGrid(design, out_folder)
-    _check_options(figure, timeout_s, grid.points[0].spec.own_figures)
+    _check_options(figure, timeout_s, grid.points)
     with warnings_to(say) as collector, ExitStack() as stack:
         collector.add(grid.check(here=not scheduler))
         names = tuple(point.spec.architectures for point in grid.points)
@@ -147,11 +146,11 @@ def campaign(
     return result
 
 
-def _check_options(figure: str | None, timeout_s: float, own: Sequence[str]) -> None:
-    if figure is not None and figure not in FIGURES and not named(figure, own):
-        from topologies.reporting.sweep import chosen_figure  # imports numpy
+def _check_options(figure: str | None, timeout_s: float, points: Sequence[Point]) -> None:
+    if figure is not None and figure not in FIGURES:
+        from topologies.running.sweep_plot import check_figure  # imports numpy
 
-        chosen_figure(figure, also_known=list(FIGURES))
+        check_figure(figure, points, also_known=list(FIGURES))
     if not 0 < timeout_s < inf:
         raise InputError(f"must be a positive number, not {timeout_s:g}", key="--timeout")
 
