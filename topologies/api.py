@@ -156,7 +156,7 @@ def compare(
     seeds = whole(seeds, "seeds")
     kill = whole(kill, "kill")
     if figure or plot:
-        from topologies.running.sweep_plot import check_chart, check_figure  # imports numpy
+        from topologies.running.sweep_plot import check_chart  # imports numpy
 
         check_chart(settings, plot, out)
 
@@ -182,6 +182,8 @@ def compare(
         study = RobustnessStudy(source_of(spec, architectures), plan, settings, seeds, fabric)
     cases = study.cases if study else plan(settings, seeds)
     if figure:
+        from topologies.running.sweep_plot import check_figure
+
         check_figure(figure, [case.experiment for case in cases])
     with warnings_to(say):
         comparison = run_comparison(

@@ -30,6 +30,8 @@ def printed_run(folder, lines, *, exits=(), expect=None, plain=False, **spec):
         "network": {"shape": "star", "birdhouses": 2, "relays": 0},
         **spec,
     }
+    if plain:
+        spec |= {"sensor": [], "traffic": [{"source": "cam1", "target": "hub", "rate_kbps": 1}]}
     birdhouse.run(spec, fabric="simulation", out=folder, report=False)
     (folder / "logs").mkdir(exist_ok=True)
     sources = []
@@ -39,11 +41,11 @@ def printed_run(folder, lines, *, exits=(), expect=None, plain=False, **spec):
         sources.append(SampleSource("rtt_ms", device, "ping", PATTERN, log))
     _add_exits(folder / "trace.jsonl", exits)
     manifest = replace(Manifest.read(folder), sample_sources=tuple(sources), expect=expect or {})
+    if plain:
+        manifest = replace(manifest, architecture="plain", sink="", diagnostics=(), notes=())
     write_samples(sources, folder, manifest.duration_s)
     manifest.write(folder)
     summarize(folder)
-    if plain:
-        replace(manifest, architecture="plain", sink="", has_sensors=False).write(folder)
     return birdhouse.load(folder)
 
 

@@ -16,7 +16,6 @@ from msgspec.structs import replace
 from topologies.figures import STATISTICS
 from topologies.metrics.program_figures import INTERRUPTION_FACTOR, Series, series_of
 from topologies.metrics.records.trace_data import TraceData
-from topologies.reporting.answer.programs import criterion
 from topologies.reporting.charts import time_charts
 from topologies.reporting.charts.distributions import Floats
 from topologies.reporting.charts.images import PAGE_INCHES, add_fallback_fonts
@@ -56,9 +55,9 @@ def chosen_samples(run: ShownRun, name: str | None) -> Samples:
     choices: dict[str, Samples] = {figure: {figure: by_device} for figure, by_device in samples.items()}
     for figure, by_device in samples.items():
         for statistic in STATISTICS:
-            choices.setdefault(criterion(figure, statistic).key, {figure: by_device})
+            choices.setdefault(f"{figure}_{statistic}", {figure: by_device})
             for device, series in by_device.items():
-                choices[criterion(figure, statistic, device).key] = {figure: {device: series}}
+                choices[f"{figure}_{statistic}_of_{device}"] = {figure: {device: series}}
     if name not in choices:
         raise unknown("figure", name, list(choices), "--figure")
     return choices[name]
