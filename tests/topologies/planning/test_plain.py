@@ -81,7 +81,7 @@ def test_only_a_plain_network_expands_the_device():
         ({"storage": {"kind": "paxos"}}, "storage"),
         ({"links": {"radio": {"loss_ratio": 0.1}}}, "links.radio"),
         ({"device": [{"devices": "a", "clock_offset_s": 5}]}, "device[0].clock_offset_s"),
-        ({"fault": [{"kind": "crash", "device": "a", "when": {"event": "stored"}}]}, "fault[0].when"),
+        ({"fault": [{"kind": "crash", "device": "a", "when": {"backlog": 1}}]}, "fault[0].when.backlog"),
     ],
 )
 def test_refuses(changes, key):
