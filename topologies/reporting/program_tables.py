@@ -73,6 +73,8 @@ def figure_grid(runs: Sequence[ShownRun], *, by_device: bool = True) -> Grid:
     notes = []
     if any(PARTIAL in cell for _, *cells in table for cell in cells):
         notes.append(f"{PARTIAL} Mean of the runs that have this figure.")
+    if field[0].runs[0].k:
+        notes.append(f"These are the runs with {field[0].runs[0].k} down.")
     if not by_device and any(len(devices) > 1 for devices in own.values()):
         notes.append("--details shows each device.")
     headings = [label for _, _, label in STATISTICS.values()]
@@ -127,6 +129,8 @@ def _fault_entries(runs: Sequence[ShownRun]) -> Iterator[_FaultEntry]:
             which += f", {name_of(run.row)}"
         if several_seeds:
             which += f", seed {run.row.seed}"
+        if run.row.k:
+            which += f", {run.row.k} down"
         if run.row.invalid:
             which += " (INVALID)"
         for name, figure in run.summary.own_figures.items():

@@ -48,7 +48,12 @@ def main_criteria(rows: Sequence[RunRow], figure: str) -> list[Criterion]:
 
 
 def points(rows: Sequence[RunRow]) -> list[Contender]:
-    """The runs by swept values, in ascending order. INVALID runs count only if a point has no others."""
+    """The runs by swept values, in ascending order. INVALID runs count only if a point has no others.
+
+    Under `--kill`, only the runs with most victims count.
+    """
+    most_victims = max(run.k for run in rows)
+    rows = [run for run in rows if run.k == most_victims]
     orders = {key: values_of(rows, key) for key in swept_keys(rows)}
     ordered = sorted(rows, key=lambda run: [order.index(run.settings[key]) for key, order in orders.items()])
     everything = grouped(ordered, naming_in_words(rows))

@@ -17,6 +17,7 @@ from topologies.figures import STATISTICS
 from topologies.metrics.program_figures import INTERRUPTION_FACTOR, Series, series_of
 from topologies.metrics.records.trace_data import TraceData
 from topologies.reporting.charts import time_charts
+from topologies.reporting.charts.canvas import abridged
 from topologies.reporting.charts.distributions import Floats
 from topologies.reporting.charts.images import PAGE_INCHES, add_fallback_fonts
 from topologies.reporting.charts.outage_labels import outage_labels
@@ -72,6 +73,10 @@ def page_charts(
     drawings = {}
     for frame, canvas in time_charts.frames([whole], time_charts.PAGE_PX, names=()):
         _draw(canvas.axes, by_device, palette, end_s, width=1.5)
+        if np.isnan(np.concatenate([series.values for series in by_device.values()])).all():
+            # The margin is narrow, and the legend has the whole names.
+            lanes = [abridged(label.get_text(), 7) for label in canvas.axes.get_yticklabels()]
+            canvas.axes.set_yticklabels(lanes, parse_math=False)
         drawings[frame] = canvas.svg(f"{name}-{frame}", f"{figure} over time", palette)
     return drawings
 
