@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from itertools import combinations
 from pathlib import Path
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
@@ -17,11 +18,9 @@ from topologies.network.file_links import with_overrides
 from topologies.network.ipv6 import ipv4_only
 from topologies.network.links import build_links
 from topologies.network.maps.placing import with_map
-from topologies.network.motion.placement import Placement
 from topologies.network.nat import assumed_timeouts, place_nats
 from topologies.network.origins import Origins
-from topologies.network.roles import roles_of
-from topologies.network.topology import Topology
+from topologies.network.roles import Roles, roles_of
 from topologies.spec.files.graph import FileGraph
 from topologies.spec.files.links import links_of
 from topologies.spec.files.positions import Geography
@@ -29,14 +28,21 @@ from topologies.spec.layout import Edge, Layout, Place, Provenance
 from topologies.spec.model import Spec
 from topologies.spec.shapes import Plain, on_circle
 from topologies.spec.validation.plain import check_host_names, hosts_of
-from underlay.diagnostics import grouped
+from underlay.diagnostics import Diagnostic, grouped
 from underlay.errors import InputError
 from underlay.network import Link, Network
 
 _DRAWING_RADIUS = 0.42
 
 
-def plain_topology(spec: Spec, folder: Path) -> Topology:
+class PlainNetwork(NamedTuple):
+    names: Roles
+    network: Network
+    provenance: Provenance
+    diagnostics: tuple[Diagnostic, ...]
+
+
+def plain_network(spec: Spec, folder: Path) -> PlainNetwork:
     """Build a plain network. File names are relative to `folder`. Raises InputError."""
     assert isinstance(spec.network, Plain)
     listed_hosts = spec.network.hosts
@@ -59,10 +65,9 @@ def plain_topology(spec: Spec, folder: Path) -> Topology:
     provenance = with_overrides(
         layout.provenance, spec.links, ((edge, "backhaul") for edge in layout.edges if edge.wired)
     )
-    return Topology(
-        names.roles,
+    return PlainNetwork(
+        names,
         network=network if listed_hosts else with_map(network, names.roles),
-        placement=Placement(),
         provenance=provenance,
         diagnostics=(
             *grouped(provenance.diagnostics),

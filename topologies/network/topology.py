@@ -111,9 +111,16 @@ class Topology(Roles, frozen=True, dict=True, kw_only=True):
 def build_topology(spec: Spec, folder: Path = Path()) -> Topology:
     """Build the spec's network. File names are relative to `folder`. Raises InputError."""
     if spec.is_plain:
-        from topologies.network.plain import plain_topology  # imports this module
+        from topologies.network.plain import plain_network  # imports the readers of network files
 
-        return plain_topology(spec, folder)
+        names, network, provenance, diagnostics = plain_network(spec, folder)
+        return Topology(
+            names.roles,
+            network=network,
+            placement=Placement(),
+            provenance=provenance,
+            diagnostics=diagnostics,
+        )
     spec = with_job_overtime(spec)  # Tracks and measured links must cover the whole run.
     topology = _build_attached(spec, folder, partial(default_attachment, spec))
     relay = doubtful_uplink(spec, topology.provenance)

@@ -9,8 +9,7 @@ from msgspec.structs import replace
 
 from topologies.faults.timeline import timeline
 from topologies.faults.triggers import watched_texts, watcher_of
-from topologies.network.plain import plain_topology
-from topologies.network.topology import Topology
+from topologies.network.topology import Topology, build_topology
 from topologies.planning.common_nodes import spec_programs
 from topologies.planning.experiment import Experiment
 from topologies.spec.architectures import Options
@@ -33,7 +32,7 @@ def plain_experiment(
     if name != PLAIN:
         raise InputError("a plain network has no architecture", hint=f"leave out {name!r}")
     spec = replace(spec, sensor=(), architectures=())
-    topology = topology or plain_topology(spec, folder)
+    topology = topology or build_topology(spec, folder)
     faults = timeline(spec, topology, unending=unending)
     experiment = Experiment(
         spec=spec,
