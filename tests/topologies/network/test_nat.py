@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 import birdhouse
 from topologies.network.nat import Barriers
-from topologies.network.plain import plain_topology
+from topologies.network.plain import plain_network
 from topologies.network.topology import build_topology
 from topologies.planning.building import build_experiment
 from topologies.planning.plan import build_plan
@@ -107,7 +107,7 @@ def test_a_cells_nat_filters_only_what_comes_from_outside(keys, client, server, 
 
 def test_a_plain_network_has_the_first_host_inside(tmp_path):
     text = 'network.shape = "plain"\nlink = [{ between = ["b", "a"], nat = true, nat_udp_timeout_s = "2m" }]'
-    (nat,) = plain_topology(parse_spec(text, unending=True), tmp_path).network.nats
+    (nat,) = plain_network(parse_spec(text, unending=True), tmp_path).network.nats
     assert (nat.inside, nat.udp_timeout_s, nat.tcp_timeout_s) == ("b", 120, 1800)
 
 
