@@ -79,7 +79,7 @@ nav:
       - More experiments:
           - Plan a deployment: compare/plan-a-deployment.md
           - Use measured links: compare/measured-links.md
-          - compare/programs.md
+          - Measure your own programs: compare/programs.md
           - Measure traffic flows: compare/traffic.md
           - Signal, terrain and motion: compare/motion.md
           - Sleep and energy: compare/energy.md
