@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -32,6 +32,7 @@ from underlay.tracing.trace import Record, read_trace
 
 if TYPE_CHECKING:
     from topologies.job_results import JobResult
+    from topologies.ranking.contenders import RunRow
 
 Row = dict[str, Any]
 """Values by column. pandas, polars and csv accept a list of such rows."""
@@ -281,18 +282,7 @@ class Comparison(Displayed):
         Without a path, return a matplotlib figure, which a notebook draws in the cell.
         `figure` is the column of `summary.csv` that the curves show. The default is the key figures.
         """
-        from topologies.reporting.charts.sweep_figure import sweep_figure  # imports matplotlib
-        from topologies.reporting.sweep import Sweep
-
-        sweep = Sweep([run.row for run in self._shown()], figure)
-        if not sweep.axes:
-            hint = "compare several values of a key, such as --set links.radio.loss_ratio=0,0.1"
-            raise InputError("needs a sweep", file=self.folder, key="--plot", hint=hint)
-        panels = sweep.main_panels()
-        if not panels:
-            hint = f"the runs are in {self.folder}"
-            raise InputError("no valid run has a figure to draw", key="--plot", hint=hint)
-        return _plotted(partial(sweep_figure, panels, sweep.series), path, "sweep")
+        return plot_sweep([run.row for run in self._shown()], self.folder, path, figure)
 
     def survivability(self) -> tuple[SurvivalCurve, ...]:
         """Delivery among survivors over the number of failures, for each architecture and swept setting."""
@@ -318,6 +308,22 @@ class Comparison(Displayed):
             return tuning.view()._replace(warnings=view.warnings, diagnostics=view.diagnostics)
         robustness = self.robustness
         return view._replace(notes=[*robustness.sentences(), *view.notes]) if robustness else view
+
+
+def plot_sweep(rows: Sequence[RunRow], folder: Path, path: Path | str | None, figure: str | None) -> Any:
+    """Draw the runs of a comparison or a campaign, as `Comparison.plot` describes."""
+    from topologies.reporting.charts.sweep_figure import sweep_figure  # imports matplotlib
+    from topologies.reporting.sweep import Sweep
+
+    sweep = Sweep(rows, figure)
+    if not sweep.axes:
+        hint = "compare several values of a key, such as --set links.radio.loss_ratio=0,0.1"
+        raise InputError("needs a sweep", file=folder, key="--plot", hint=hint)
+    panels = sweep.main_panels()
+    if not panels:
+        hint = f"the runs are in {folder}"
+        raise InputError("no valid run has a figure to draw", key="--plot", hint=hint)
+    return _plotted(partial(sweep_figure, panels, sweep.series), path, "sweep")
 
 
 def _plotted(draw: Callable[..., Any], path: Path | str | None, salt: str) -> Any:

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import re
 import tomllib
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
+from itertools import pairwise
 from typing import Any
 
 import typer
@@ -29,6 +31,8 @@ def parse_settings(arguments: Iterable[str]) -> dict[str, list[Any]]:
             raise InputError(
                 f"{key} is set twice", key="--set", hint="several values are separated by commas"
             )
+        if key == "network.file":
+            _check_script_call(text)
         settings[key] = [_value(part) for part in _split(text)]
     return settings
 
@@ -71,6 +75,16 @@ def single_settings(arguments: Iterable[str]) -> dict[str, Any]:
                 f"{key} has {len(values)} values", key="--set", hint="`birdhouse compare` runs sweeps"
             )
     return {key: values[0] for key, values in settings.items()}
+
+
+def _check_script_call(text: str) -> None:
+    """Raise InputError if a script's arguments, which have no file extension, would become a sweep."""
+    for before, part in pairwise(_split(text)):
+        if ".py:" in before and not re.search(r"\.[A-Za-z]|^[\"']", part):
+            hint = """quote each value, as in --set 'network.file="topo.py:T,loss=1","topo.py:T,loss=5"'"""
+            raise InputError(
+                f"the comma makes {part!r} another value of network.file", key="--set", hint=hint
+            )
 
 
 def _value(text: str) -> Any:

@@ -49,6 +49,7 @@ from topologies.spec.model import (
 )
 from topologies.spec.profiles import link_profile_with_loss
 from topologies.spec.shapes import Custom
+from topologies.spec.stated import ExistingEnds
 from underlay.errors import InputError
 from underlay.links.link import LOSS_KEYS, LinkSpec, without_replaced
 from underlay.network import Channel, Link
@@ -221,6 +222,9 @@ def _edges(
             origins.drop(pair, f"{key} removes the link")
             continue
         if pair not in by_pair:
+            if isinstance(link.between, ExistingEnds):
+                hint = "`birdhouse check` lists the links, and a [[link]] table adds one"
+                raise InputError(f"there is no link between {a} and {b}", key=f"link.{a}-{b}", hint=hint)
             add(pair, Edge(a, b))
         if link == ExplicitLink(between=link.between):
             continue

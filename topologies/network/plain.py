@@ -21,6 +21,7 @@ from topologies.network.maps.placing import with_map
 from topologies.network.nat import assumed_timeouts, place_nats
 from topologies.network.origins import Origins
 from topologies.network.roles import Roles, roles_of
+from topologies.rules.specs import VALUE_MISSING
 from topologies.spec.files.graph import FileGraph
 from topologies.spec.files.links import links_of
 from topologies.spec.files.positions import Geography
@@ -65,12 +66,14 @@ def plain_network(spec: Spec, folder: Path) -> PlainNetwork:
     provenance = with_overrides(
         layout.provenance, spec.links, ((edge, "backhaul") for edge in layout.edges if edge.wired)
     )
+    # A link without a rate, delay or loss is ideal here, as it is in Mininet.
+    notes = [note for note in provenance.diagnostics if note.code != VALUE_MISSING.code]
     return PlainNetwork(
         names,
         network=network if listed_hosts else with_map(network, names.roles),
         provenance=provenance,
         diagnostics=(
-            *grouped(provenance.diagnostics),
+            *grouped(notes),
             *origins.unused_keys(),
             *assumed_timeouts(nat_links),
             *ipv4_only(network, has_services=False),

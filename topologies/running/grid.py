@@ -26,6 +26,7 @@ from topologies.network.topology import Topology, build_topology
 from topologies.planning.building import build_experiment
 from topologies.planning.experiment import Experiment
 from topologies.spec.model import Spec
+from topologies.spec.options import PLAIN
 from topologies.spec.reader import Override, dotted, with_durations_read
 from topologies.spec.shapes import Geometric
 from topologies.spec.validation.plain import refuse_plain
@@ -53,7 +54,15 @@ class Condition(msgspec.Struct, frozen=True):
 
     def label(self, *without: str) -> str:
         """A name such as `star, mtbf_s=60, k=2`, leaving out some keys."""
-        return ", ".join([self.architecture, *self.circumstances(*without)])
+        return ", ".join(self._label_parts(*without)) or "all"
+
+    def run_label(self, seed: int, *without: str) -> str:
+        """A name such as `star, mtbf_s=60, seed 3`."""
+        return ", ".join([*self._label_parts(*without), f"seed {seed}"])
+
+    def _label_parts(self, *without: str) -> list[str]:
+        parts = self.circumstances(*without)
+        return parts if self.architecture == PLAIN else [self.architecture, *parts]
 
     def circumstances(self, *without: str) -> list[str]:
         """The parts of the label after the architecture."""

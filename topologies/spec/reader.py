@@ -45,7 +45,7 @@ from topologies.spec.own_names import with_sensors_on_all_birdhouses
 from topologies.spec.profiles import AUTO
 from topologies.spec.retired import remove_retired
 from topologies.spec.shapes import Geometric
-from topologies.spec.stated import DefaultArchitectures
+from topologies.spec.stated import DefaultArchitectures, ExistingEnds
 from topologies.spec.stored import (
     HEADER,
     MODEL,
@@ -216,6 +216,7 @@ def parse_spec(
 
         # 7. Fill in the remaining defaults. The replay speed depends on the length from step 5.
         spec = _with_placement_seed(draft.spec, written.get("seed", Spec().seed))
+        spec = _with_existing_ends(spec, raw)
         if spec.is_plain:
             return msgspec.structs.replace(spec, sensor=(), architectures=(PLAIN,))
         if draft.written("replay_speed") is None and not is_time_lapse(spec, unending=unending):
@@ -411,9 +412,11 @@ def put(raw: dict[str, Any], key: str, value: Any) -> None:
     """Set the dotted `key`; `sensor[0].period_s` and `sensor.0.period_s` name an element of a list.
 
     A list with one table needs no index. A table also has its `name` or its link's ends as an index, as in
-    `program.ping.argv.2` and `link.h1-s1.delay_ms`.
+    `program.ping.argv.2` and `link.h1-s1.delay_ms`. A link of the network that has no table gets one.
     """
     path = re.sub(r"\[(\d+)\]", r".\1", key).split(".")
+    if path[0] == "link" and len(path) > 2:
+        _add_link_table(raw, path[1], key)
     parent: Any = raw
     for n, part in enumerate(path[:-1]):
         if isinstance(parent, list):
@@ -437,6 +440,30 @@ def put(raw: dict[str, Any], key: str, value: Any) -> None:
         parent[_index(parent, path[-1], key)] = value
     else:
         parent[path[-1]] = value
+
+
+def _add_link_table(raw: dict[str, Any], name: str, key: str) -> None:
+    """Add a `[[link]]` for a name such as `h1-s1`, unless there is one."""
+    tables = raw.setdefault("link", [])
+    if "-" not in name or not isinstance(tables, list) or any(name in _names(table) for table in tables):
+        return
+    pairs = [(name[:n], name[n + 1 :]) for n, character in enumerate(name) if character == "-"]
+    match raw.get("network"):
+        case {"hosts": [*hosts]} if len(pairs) > 1:
+            pairs = [(a, b) for a, b in pairs if a in hosts and b in hosts]
+    if len(pairs) != 1:
+        hint = "name them in a [[link]] table's `between`"
+        raise InputError(f"cannot tell which two devices {name!r} means", key=key, hint=hint)
+    tables.append({"between": ExistingEnds(pairs[0])})
+
+
+def _with_existing_ends(spec: Spec, raw: dict[str, Any]) -> Spec:
+    """Restore the marks of `_add_link_table` in a valid spec. The conversion drops them."""
+    links = list(spec.link)
+    for n, table in enumerate(raw.get("link", ())):
+        if isinstance(table["between"], ExistingEnds):
+            links[n] = msgspec.structs.replace(links[n], between=table["between"])
+    return msgspec.structs.replace(spec, link=tuple(links))
 
 
 def _index(items: list[Any], part: str, key: str) -> int:

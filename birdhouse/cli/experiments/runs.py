@@ -225,14 +225,16 @@ def report(
     with loading():
         from topologies import api
         from topologies.results import load
+        from topologies.study_folders import is_campaign
 
     if figure and not plot:
         raise InputError("needs --plot", key="--figure", hint="add --plot chart.pdf")
     if plot:
         if len(folders) > 1:
-            raise InputError("needs the folder of one run or one comparison", key="--plot")
+            raise InputError("needs the folder of one run, comparison or campaign", key="--plot")
         with owned_by_caller(plot):
-            load(folders[0]).plot(plot, figure)
+            result = topologies.Campaign(folders[0]) if is_campaign(folders[0]) else load(folders[0])
+            result.plot(plot, figure)
         print(plot)
         if out is None:
             return

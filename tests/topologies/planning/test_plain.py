@@ -1,5 +1,6 @@
 """The spec and the plan of a plain network."""
 
+from math import inf
 from pathlib import Path
 
 import pytest
@@ -132,9 +133,39 @@ def test_a_sweep_names_a_link_by_its_ends_and_a_program_by_its_name():
     assert planned[3] == ("plain,queue_bytes=6000,argv.2=2", [75_000, 6000], "2")
 
 
-def test_a_wrong_name_in_a_setting_gets_the_right_ones():
-    with pytest.raises(InputError, match="or a name: a-s"):
-        topologies.check(CHAIN, settings={"link.a-b.delay_ms": 1})
+@pytest.mark.parametrize(
+    ("spec", "name", "ends"),
+    [
+        (hosts("a", "b", "c"), "c-a", {"a", "c"}),
+        (hosts("a", "b", "c") | {"link": [{"between": ["a", "b"]}]}, "b-c", {"b", "c"}),
+        (hosts("db-1", "db-2", "c"), "db-1-db-2", {"db-1", "db-2"}),
+    ],
+)
+def test_a_setting_changes_a_link_that_has_no_table(spec, name, ends):
+    spec = source_of(spec).read([(f"link.{name}.delay_ms", 77), (f"link.{name}.queue_bytes", 3000)])
+    links = build_experiment(spec, "plain").topology.network.links
+    changed = [link for link in links if (link.forward.delay_ms, link.forward.queue_bytes) == (77, 3000)]
+    assert [{link.a, link.b} for link in changed] == [ends]
+    assert len(links) == 3
+    assert parse_spec(to_toml(spec)) == spec
+
+
+@pytest.mark.parametrize(
+    ("spec", "name", "problem"),
+    [
+        (CHAIN, "a-b", "there is no link between a and b"),
+        (CHAIN, "a-x", "there is no link between a and x"),
+        (CHAIN, "ab", "or a name: a-s"),
+        (hosts("a", "b"), "a-x", "'x'"),
+        (hosts("a", "b"), "ab", "there is no element 'ab'"),
+        (hosts("db-1", "db-2"), "db-1-db-3", "cannot tell which two devices"),
+        ({"network": {"shape": "line"}}, "cam1-cam3", "there is no link between cam1 and cam3"),
+    ],
+)
+def test_a_setting_never_adds_a_link(spec, name, problem):
+    with pytest.raises(InputError, match=problem) as raised:
+        topologies.check(spec, settings={f"link.{name}.delay_ms": 1})
+    assert len(raised.value.errors) == 1
 
 
 @pytest.mark.parametrize(
@@ -217,3 +248,52 @@ def test_a_script_is_not_executed_against_the_users_will(tmp_path):
     checked = topologies.check({"network": {"shape": "plain", "file": f"{tmp_path}/topo.py"}}, execute=False)
     assert [code.kind for code in checked.code] == ["mininet-script"]
     assert not checked.network_known
+
+
+WITH_OPTIONS = """
+from argparse import ArgumentParser
+from mininet.topo import Topo
+
+parser = ArgumentParser()
+parser.add_argument("--bw-net", "-b", type=float, required=True)
+parser.add_argument("--dir", required=True)
+args = parser.parse_args()
+
+class Pair(Topo):
+    def build(self, loss=0):
+        self.addLink(self.addHost("h1"), self.addSwitch("s0"), bw=args.bw_net, delay="3ms", loss=loss)
+        self.addLink("s0", self.addHost("h2"))
+"""
+
+
+def script_with_options(folder, call):
+    (folder / "topo.py").write_text(WITH_OPTIONS)
+    return {"network": {"shape": "plain", "file": f"{folder}/topo.py:{call}"}}
+
+
+@pytest.mark.integration
+@pytest.mark.linux
+def test_a_topo_gets_its_arguments_and_its_script_a_command_line(tmp_path):
+    source = source_of(script_with_options(tmp_path, "Pair,loss=5,-b,2,--dir,x"))
+    topology = build_experiment(source.read([("link.h2-s0.queue_bytes", 3000)]), "plain").topology
+    shaped, bare = (link.forward for link in topology.network.links)
+    assert (shaped.rate_kbps, shaped.delay_ms, shaped.loss_ratio) == (2000, 3, 0.05)
+    # A link without values is ideal, as in Mininet, which needs no note.
+    assert (bare.rate_kbps, bare.delay_ms, bare.loss_ratio, bare.queue_bytes) == (inf, 0, 0, 3000)
+    assert not topology.diagnostics
+    with pytest.raises(InputError, match="there is no link between h1 and h2"):
+        build_experiment(source.read([("link.h1-h2.queue_bytes", 3000)]), "plain")
+
+
+@pytest.mark.integration
+@pytest.mark.linux
+@pytest.mark.parametrize(
+    ("call", "advice"),
+    [
+        ("Pair", "Pair,--bw-net,VALUE,--dir,VALUE"),
+        ("Pair,loss=1,--dir,x", "Pair,loss=1,--dir,x,--bw-net,VALUE"),
+    ],
+)
+def test_the_error_lists_the_options_that_a_script_requires(tmp_path, call, advice):
+    with pytest.raises(InputError, match=f'"topo.py:{advice}"'):
+        topologies.check(script_with_options(tmp_path, call))

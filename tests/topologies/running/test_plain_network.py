@@ -7,6 +7,8 @@ import pytest
 
 import birdhouse
 from tests.topologies.running.live_links import check_multicast
+from topologies.studies.campaigns.probing import PROBES_MAX
+from topologies.studies.campaigns.wording import cell_rows
 from underlay.hosting.logs import first_and_last_lines
 
 HOSTS = ("db-1", "db-2", "hub", "Client-with-a-long-name")
@@ -100,9 +102,38 @@ def test_a_campaign_judges_a_sweep_by_the_programs_figures(tmp_path):
     campaign = birdhouse.campaign(spec, seeds=1, settings=settings, shrink=0, out=tmp_path / "campaign")
     rows = [(row["answer_median"], row["failures"]) for row in campaign.table()]
     assert rows == [(1, ""), (9, "expect.answer_median")]
+    assert [row["runs"] for row in cell_rows(campaign)] == ["argv.1=1", "argv.1=9"]
+    (line, *_) = campaign.plot(figure="answer_mean").axes[0].lines
+    assert list(line.get_ydata()) == [1, 9]
 
     again = birdhouse.run(campaign.folder / "worst-1.toml", out=tmp_path / "again", report=False)
     assert again.table()[0]["answer_median"] == 9
     assert birdhouse.check(again.folder / "spec.toml").duration_s == 2
     with pytest.raises(birdhouse.InputError, match="plain network has no readings"):
         again.why()
+
+
+CUTS = [{"kind": "link-down", "between": ["a", "b"], "at_s": at_s, "for_s": 0.1} for at_s in (0.1, 0.4)]
+RANDOM_CUTS = [{"kind": "link-down", "between": ["a", "b"], "mtbf_s": 0.1, "mttr_s": 0.1}]
+
+
+@pytest.mark.emulation
+@pytest.mark.patient
+@pytest.mark.parametrize(("faults", "candidates"), [({"fault": CUTS}, 0), ({"random_fault": RANDOM_CUTS}, 1)])
+def test_a_campaign_shrinks_only_random_faults_and_shows_it(tmp_path, monkeypatch, faults, candidates):
+    monkeypatch.setitem(PROBES_MAX, "mininet", 1)
+    program = {"name": "app", "devices": "a", "argv": ["echo", "9"], "figures": {"answer": "(.+)"}}
+    spec = {
+        "duration_s": 1,
+        "network": {"shape": "plain", "hosts": ["a", "b"]},
+        "program": [program | {"expected_to_end": True}],
+        "expect": {"answer_median": "< 5"},
+    }
+    said = []
+    campaign = birdhouse.campaign(spec | faults, seeds=1, out=tmp_path / "out", say=said.append, report=False)
+    (shrunk,) = campaign.shrunk
+    assert len(shrunk.faults) > 1
+    assert sum("up to 1 candidates of at least" in line for line in said) == candidates
+    assert sum("[1/1] trying" in line for line in said) == candidates
+    assert (campaign.folder / "shrinking.jsonl").exists() == bool(candidates)
+    assert birdhouse.check(campaign.folder / shrunk.file).duration_s == 1

@@ -78,8 +78,11 @@ class _Script:
     def __init__(self, path: Path, source: bytes, call: str) -> None:
         self._path = path
         self._source = source
-        self._call = call
-        self._name, *self._words = re.split(", ?", call)
+        # The command line begins at the first option. For the main block, it is all words.
+        self._name = call.partition(",")[0]
+        separator = "," if self._name == _MAIN else ",(?= ?--?[A-Za-z])"
+        self._call, *command_line = re.split(separator, call, maxsplit=1)
+        self._words = re.split(", ?", command_line[0].removeprefix(" ")) if command_line else []
         self._folders = {os.path.dirname(path), str(path.resolve().parent)}
         self._graph = FileGraph(wired=True)
         self._recorder = Recorder()
@@ -87,10 +90,7 @@ class _Script:
         self._error: InputError | None = None
 
     def read(self, seed: int) -> FileGraph:
-        argv = [str(self._path)]
-        if self._name == _MAIN:
-            argv += self._words
-        _set_environment(self._path, argv, seed, self._output)
+        _set_environment(self._path, [str(self._path), *self._words], seed, self._output)
         install_forks()
         with self._recorder.recording():
             dry_run(self._run, self._recorder)
@@ -187,12 +187,21 @@ class _Script:
             output_lines = self._output.getvalue().strip().splitlines()
             last_output = output_lines[-1:]
             problem += f" after {listed(last_output) or 'no output'}"
-        if self._name == _MAIN and (isinstance(error, SystemExit) or "argv" in (frames[-1].line or "")):
-            hint = f'pass the command line as in "{self._path.name}:{_MAIN},--hosts,4"'
+        if isinstance(error, SystemExit) or "argv" in (frames[-1].line or ""):
+            hint = f'pass the command line as in "{self._path.name}:{self._example_call()}"'
         location = str(self._path)
         if lines:
             location += f", line {lines[-1]}"
         return file_error(f"{location}: {problem}", hint)
+
+    def _example_call(self) -> str:
+        """The call with a command line, which has the options that argparse has asked for."""
+        required = re.search(r"arguments are required: (-.*)", self._output.getvalue())
+        words = ["--hosts", "4"]
+        if required:
+            options = re.findall(r"(?:^| )(-[\w-]+)", required[1])
+            words = [*self._words, *(f"{option},VALUE" for option in options)]
+        return ",".join([self._call or _MAIN, *words])
 
 
 def _advice_for(problem: str) -> str | None:

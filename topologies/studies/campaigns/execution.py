@@ -298,11 +298,20 @@ def _shrink(
     for outcome in ended[: max(most, 0)]:
         if any(shrunk_run.number == outcome.number for shrunk_run in shrunk):
             continue
-        say(
-            f"shrinking {len(outcome.schedule)} faults of {result.grid.condition(outcome.number).label()}, "
-            f"seed {outcome.seed} ({', '.join(outcome.failures)}): "
-            f"up to {PROBES_MAX[result.grid.design.fabric]} candidates"
-        )
-        prober = Prober(result.folder, result.grid.trial(outcome.number).spec, outcome, pool, run, say)
-        shrunk.append(prober.shrink_to(f"shrunk-{len(shrunk) + 1}.toml"))
+        grid = result.grid
+        spec = grid.trial(outcome.number).spec
+        prober = Prober(result.folder, spec, outcome, pool, run, say)
+        file = f"shrunk-{len(shrunk) + 1}.toml"
+        effort = f"up to {PROBES_MAX[grid.design.fabric]} candidates"
+        if grid.design.fabric == "mininet":
+            # Each candidate is a real run. That is too costly for one fault, or for the user's own.
+            if len(outcome.schedule) < 2 or not (spec.random_fault or grid.design.kill):
+                shrunk.append(prober.keep_as(file))
+                continue
+            effort += (
+                f" of at least {seconds(_emulated_s(grid, [outcome.number]))} each; --shrink 0 skips this"
+            )
+        name = grid.condition(outcome.number).run_label(outcome.seed)
+        say(f"shrinking {len(outcome.schedule)} faults of {name} ({', '.join(outcome.failures)}): {effort}")
+        shrunk.append(prober.shrink_to(file))
     write_json(result.folder / SHRUNK, shrunk)

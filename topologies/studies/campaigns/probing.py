@@ -32,6 +32,7 @@ from topologies.studies.campaigns.shrinking import Schedule, shrink
 from topologies.studies.campaigns.trial import Outcome, Trial, planned_schedule
 from underlay.errors import InputError
 from underlay.support.pool import Workers
+from underlay.wording import counted
 
 PROBES_MAX = {"simulation": 300, "mininet": 30}
 """The most candidates for one schedule, by fabric."""
@@ -78,24 +79,31 @@ class Prober:
         if start is None:
             start = self._first_failing([planned_schedule(spec)])
         if start is None:
-            start = faults = outcome.schedule
-            text = to_toml(with_network_copy(spec, Path(), self._folder))
-            note = "Not shrunk: the run did not fail again with its faults at fixed times."
-        else:
-            faults = shrink(start, self._first_failing, spec.duration_s)
-            text = timeline_toml(with_network_copy(_scheduled(spec, faults), Path(), self._folder))
-            budget_is_spent = len(self._tried) >= self._budget
-            if budget_is_spent:
-                note = f"Stopped after {self._budget} candidates; a smaller schedule may exist."
-            else:
-                note = ""
+            return self._unshrunk(
+                file, "Not shrunk: the run did not fail again with its faults at fixed times."
+            )
+        faults = shrink(start, self._first_failing, spec.duration_s)
+        text = timeline_toml(with_network_copy(_scheduled(spec, faults), Path(), self._folder))
+        note = ""
+        if len(self._tried) >= self._budget:
+            note = f"Stopped after {self._budget} candidates; a smaller schedule may exist."
+        return self._written(file, text, start, faults, note)
+
+    def keep_as(self, file: str) -> Shrunk:
+        """Write a spec that repeats the run, without trying any candidate."""
+        return self._unshrunk(file, "Not shrunk: on Mininet, that needs several faults, some of them random.")
+
+    def _unshrunk(self, file: str, note: str) -> Shrunk:
+        text = to_toml(with_network_copy(self._spec, Path(), self._folder))
+        return self._written(file, text, self._outcome.schedule, self._outcome.schedule, note)
+
+    def _written(self, file: str, text: str, start: Schedule, faults: Schedule, note: str) -> Shrunk:
         (self._folder / file).write_text(text, encoding="utf-8")
-        faults = tuple(sorted(faults, key=lambda fault: fault["at_s"]))
         return Shrunk(
-            number=outcome.number,
-            seed=outcome.seed,
+            number=self._outcome.number,
+            seed=self._outcome.seed,
             faults_before=len(start),
-            faults=faults,
+            faults=tuple(sorted(faults, key=lambda fault: fault["at_s"])),
             sentence=self._sentence,
             note=note,
             file=file,
@@ -109,6 +117,10 @@ class Prober:
                     return None
                 self._tried.add(digest)
                 if digest not in self._known:
+                    if self._spec.fabric.default == "mininet":
+                        self._say(
+                            f"  [{len(self._tried)}/{self._budget}] trying {counted(len(schedule), 'fault')}"
+                        )
                     # Run the rest of the batch alongside, in case the search needs those results next.
                     self._run_unknown(batch)
                 if self._accept_if_failing(schedule, self._known[digest]):

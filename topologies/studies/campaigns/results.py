@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+from pathlib import Path
 from typing import Any
 
 from topologies.notebook_view import Chart, Displayed, View, data_frame, location_note
 from topologies.reporting.notebook import sweep_chart
+from topologies.results import plot_sweep
 from topologies.studies.campaigns import wording
 from topologies.studies.campaigns.folder import CampaignFolder, Cell, Lead, Shrunk
 from underlay.diagnostics import Diagnostic, visible
+from underlay.errors import InputError
 
 __all__ = ["Campaign", "Cell", "Lead", "Shrunk"]
 
@@ -27,6 +30,13 @@ class Campaign(CampaignFolder, Displayed):
     def to_pandas(self) -> Any:
         """`table()` as a pandas DataFrame. Raises Unavailable without pandas."""
         return data_frame(self.table())
+
+    def plot(self, path: Path | str | None = None, figure: str | None = None) -> Any:
+        """Save the chart of a sweep, as `Comparison.plot` does. Raises InputError."""
+        if next(self.missing(), None) is not None:
+            hint = f"resume it with `birdhouse campaign {self.folder}`"
+            raise InputError("the campaign is unfinished", file=self.folder, key="--plot", hint=hint)
+        return plot_sweep(wording.ranked_runs(self), self.folder, path, figure)
 
     def _chart(self) -> Chart | None:
         if not self.grid.design.swept or next(self.missing(), None) is not None:

@@ -279,7 +279,7 @@ def _coverage(campaign: CampaignFolder) -> Iterator[str]:
 
 def _run(campaign: CampaignFolder, outcome: Outcome) -> str:
     victims = f", without {' + '.join(outcome.killed)}" if outcome.killed else ""
-    return f"{campaign.grid.condition(outcome.number).label('k')}, seed {outcome.seed}{victims}"
+    return campaign.grid.condition(outcome.number).run_label(outcome.seed, "k") + victims
 
 
 def _fault(at_s: float, kind: str, device: str = "", for_s: float | None = None, **keys: Any) -> str:
