@@ -13,6 +13,7 @@ from topologies.ranking.contenders import Facts, RunRow
 from topologies.reporting import write
 from topologies.reporting.answer.sentences import answer
 from topologies.reporting.charts.samples import thinned
+from topologies.reporting.charts.sweep_axes import Axis
 from topologies.reporting.program_tables import fault_grid, figure_grid
 from topologies.reporting.shown_runs import shown_runs
 from topologies.reporting.sweep import Sweep
@@ -171,3 +172,15 @@ def test_a_single_run_is_plotted_with_its_faults(tmp_path):
     assert ">cam1<" not in (tmp_path / "one.svg").read_text()
     with pytest.raises(InputError, match="did you mean 'rtt_ms'"):
         run.plot(tmp_path / "none.svg", "rtt_mss")
+
+
+@pytest.mark.parametrize(
+    ("files", "labels"),
+    [
+        (["t.py:T,bw=8,loss=1,n=2", "t.py:T,bw=8,loss=10,n=2"], ["loss=1", "loss=10"]),
+        (["t.py:T", "t.py:T,loss=1"], ["t.py:T", "t.py:T,loss=1"]),
+        (["a.gml", "b.gml"], ["a.gml", "b.gml"]),
+    ],
+)
+def test_an_axis_shows_the_arguments_of_a_script_that_differ(files, labels):
+    assert Axis("network.file", files).labels() == labels

@@ -33,10 +33,19 @@ class Axis(NamedTuple):
     def place(self, settings: Mapping[str, Any]) -> int:
         return self.values.index(settings[self.key])
 
+    def labels(self) -> list[str]:
+        """The values as text. Calls of a script are reduced to the arguments that differ."""
+        texts = [value_text(value) for value in self.values]
+        calls = [text.split(",") for text in texts]
+        if self.key != "network.file" or len(calls) < 2 or len({len(call) for call in calls}) > 1:
+            return texts
+        differing = [words for words in zip(*calls, strict=True) if len(set(words)) > 1]
+        return [", ".join(words[n] for words in differing) for n in range(len(calls))]
+
 
 def scale_x(axes: Axes, x: Axis, room_letters: float) -> Sequence[float]:
     """Label the tried values, and return their coordinates. `room_letters` fit along the axis."""
-    texts = [value_text(value) for value in x.values]
+    texts = x.labels()
     axes.set_xlabel(axis_title(x.key), parse_math=False)
     if not are_numbers(x.values):
         letters = max(4, int(room_letters / len(texts)))
@@ -110,8 +119,8 @@ def scale_y(axes: Axes, estimates: Sequence[Estimate], unit: Unit) -> float:
 
 def label_cells(axes: Axes, x: Axis, y: Axis) -> None:
     """Make the axes those of a map, whose cells are centred on whole numbers."""
-    columns = [value_text(value) for value in x.values]
-    rows = [value_text(value) for value in y.values]
+    columns = x.labels()
+    rows = y.labels()
     axes.set(xlim=(-0.5, len(columns) - 0.5), ylim=(-0.5, len(rows) - 0.5))
     axes.set_xticks(range(len(columns)), columns, parse_math=False)
     axes.set_yticks(range(len(rows)), rows, parse_math=False)
