@@ -239,6 +239,9 @@ def test_a_mininet_script_keeps_its_names_and_values(tmp_path):
     assert forwards == {"s1": True, "s2": True, "Sender": False, "hub": False}
     assert path(shortest_paths(network), "Sender", "hub") == ["Sender", "s1", "s2", "hub"]
     assert bottleneck(network) == (1500, 10, 0.02, 30_000)
+    (tmp_path / "usual.py").write_text(DUMBBELL.replace(", max_queue_size=maxq", ""))
+    usual = {"network": {"shape": "plain", "file": f"{tmp_path}/usual.py:Dumbbell"}}
+    assert bottleneck(plan_of(usual).network) == (1500, 10, 0.02, 1_500_000)
     changed = plan_of(spec | {"link": [{"between": ["s2", "s1"], "queue_bytes": 3000}]})
     assert bottleneck(changed.network) == (1500, 10, 0.02, 3000)
 
