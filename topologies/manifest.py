@@ -273,6 +273,8 @@ class Manifest(msgspec.Struct, frozen=True):
     """What each group of equal devices is taken to be. None in older manifests."""
     sample_sources: tuple[SampleSource, ...] = ()
     """The patterns of the programs' figures. Empty in a simulation, which runs no programs."""
+    programs: dict[str, bool] = {}
+    """The names of the spec's programs, and whether each has `ready`."""
 
     @property
     def own_figures(self) -> tuple[str, ...]:

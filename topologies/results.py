@@ -150,7 +150,7 @@ class Run(Displayed):
         from topologies.reporting.charts.samples import chosen_samples, samples_figure  # imports matplotlib
 
         run = self._shown()[0]
-        return _plotted(partial(samples_figure, run, chosen_samples(run, figure)), path, "samples")
+        return _plotted(partial(samples_figure, [run], chosen_samples(run, figure)), path, "samples")
 
     def _chart(self) -> Chart | None:
         from topologies.reporting.notebook import runs_chart
@@ -281,8 +281,16 @@ class Comparison(Displayed):
 
         Without a path, return a matplotlib figure, which a notebook draws in the cell.
         `figure` is the column of `summary.csv` that the curves show. The default is the key figures.
+        The name of a program's figure, such as `rtt_ms`, draws its samples over time for the first seed.
         """
-        return plot_sweep([run.row for run in self._shown()], self.folder, path, figure)
+        from topologies.reporting.charts import samples  # imports matplotlib
+
+        shown = self._shown()
+        if figure and any(figure in run.manifest.own_figures for run in shown):
+            runs = samples.first_runs(shown)
+            draw = partial(samples.samples_figure, list(runs.values()), samples.swept_samples(runs, figure))
+            return _plotted(draw, path, "samples")
+        return plot_sweep([run.row for run in shown], self.folder, path, figure)
 
     def survivability(self) -> tuple[SurvivalCurve, ...]:
         """Delivery among survivors over the number of failures, for each architecture and swept setting."""

@@ -56,14 +56,14 @@ def read_samples(sources: Sequence[SampleSource], folder: Path) -> Iterator[Samp
     if not sources:
         return
     path = folder / FILE
-    known = {(source.figure, source.device) for source in sources}
+    known = {(source.figure, source.device, source.program) for source in sources}
     try:
         with path.open(encoding="utf-8", newline="") as file:
             rows = csv.reader(file)
             next(rows, None)
             for time_s, device, program, figure, value in rows:
-                if (figure, device) not in known:
-                    raise ValueError(f"the run has no figure {figure!r} on {device!r}")
+                if (figure, device, program) not in known:
+                    raise ValueError(f"the run has no figure {figure!r} of {program!r} on {device!r}")
                 yield Sample(float(time_s), device, program, figure, float(value) if value else None)
     except (OSError, ValueError, csv.Error) as error:
         hint = "restore the file as the run wrote it, or repeat the run"

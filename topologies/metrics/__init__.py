@@ -9,7 +9,7 @@ Start at `summary`, which combines all metrics. `topologies.figures` says which 
 - What failed? `failures`. What did that do to delivery? `impact`.
 - What did it cost? `network` for traffic, `power` for energy, and `balance` for how evenly they are shared.
 - How did the store do? `storage`, and `clients` for what its clients saw.
-- What did the user's programs measure? `program_figures`.
+- What did the user's programs measure? `program_figures`. Did they fail? `program_exits`.
 - Was the run safe, degraded or broken? `checks` computes the `verdict`. `incidents` adds warnings.
 - How do several runs compare? `across_runs`, and `survivability` for `--kill`.
 """

@@ -20,10 +20,10 @@ from underlay.diagnostics import Diagnostic, Rule
 from underlay.wording import abridged_list, counted
 
 
-def first_of(rule: Rule, events: Sequence[str]) -> Iterator[Diagnostic]:
+def first_of(rule: Rule, events: Sequence[str], hint: str = "") -> Iterator[Diagnostic]:
     """One diagnostic for any number of similar events."""
     if events:
-        yield rule(abridged_list(events, 2), magnitude=len(events))
+        yield rule(abridged_list(events, 2), hint, magnitude=len(events))
 
 
 def skipped_faults(trace: TraceData) -> Iterator[Diagnostic]:

@@ -1,20 +1,23 @@
 """The figures of a user's programs: statistics of their samples, and the gaps that faults left in them.
 
-A *gap* is the time from one sample to the next. The last gap lasts until the programs have ended with status
-0, or else until the run's end, so a service that never came back has a long one.
+A *series* is the samples of one figure from one program on one device. A *gap* is the time from one of its
+samples to the next. The last gap lasts until the program has ended with status 0, or else until the run's
+end, so a service that never came back has a long one. Values are pooled over series, but gaps never are.
 """
 
 from __future__ import annotations
 
 from array import array
-from collections import defaultdict
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from math import nan
 from typing import TYPE_CHECKING, NamedTuple
 
 import msgspec
 import numpy as np
+from msgspec.structs import replace
 
+from topologies.metrics import program_exits
 from topologies.metrics.failures.outages import Outage
 from topologies.metrics.records.trace_data import TraceData
 from topologies.metrics.timeliness.delivery import percentile
@@ -53,19 +56,23 @@ class FaultGap(msgspec.Struct, frozen=True):
     """Whether that gap is clearly longer than the gaps outside all outages."""
     resumed_after_s: float | None = None
     """From the outage's start to the end of that gap. None if not `interrupted`, or no sample followed."""
+    series: str = ""
+    """The name of the series that has this gap. Empty if the figure has only one."""
+
+    @property
+    def severity(self) -> tuple[bool, bool, float]:
+        """Samples that did not resume are worst, and then the longest interruption."""
+        return self.interrupted and self.resumed_after_s is None, self.interrupted, self.gap_max_s or 0.0
 
 
 class DeviceFigure(msgspec.Struct, frozen=True):
     """One figure on one device."""
 
     statistics: Statistics
-    faults: tuple[FaultGap, ...]
-    failed_programs: tuple[str, ...] = ()
-    """Those that were allowed to end, but did so with a status other than 0."""
 
 
 class ProgramFigure(msgspec.Struct, frozen=True):
-    """One figure. `statistics` and `faults` take the samples of all devices as one series."""
+    """One figure. Each entry of `faults` is that of the series which the outage hit hardest."""
 
     statistics: Statistics
     faults: tuple[FaultGap, ...]
@@ -82,47 +89,60 @@ class Series(NamedTuple):
     """When the last gap ends."""
 
 
-def series_of(trace: TraceData) -> dict[str, dict[str, Series]]:
-    """The samples of a run, by figure and device. Raises InputError."""
+def series_of(trace: TraceData) -> dict[str, dict[SampleSource, Series]]:
+    """The samples of a run, by figure and source. Raises InputError."""
     sources = trace.manifest.sample_sources
-    columns = {(source.figure, source.device): (array("d"), array("d")) for source in sources}
+    columns = {(each.figure, each.device, each.program): (array("d"), array("d")) for each in sources}
     for sample in read_samples(sources, trace.folder):
-        times_s, values = columns[sample.figure, sample.device]
+        times_s, values = columns[sample.figure, sample.device, sample.program]
         times_s.append(sample.time_s)
         values.append(nan if sample.value is None else sample.value)
-    parts: defaultdict[str, dict[str, Series]] = defaultdict(dict)
-    for (figure, device), (times_s, values) in columns.items():
-        own = [source for source in sources if (source.figure, source.device) == (figure, device)]
-        end_s = max(_end_s(source, trace) for source in own)
-        parts[figure][device] = _joined([Series(np.asarray(times_s), np.asarray(values), end_s)])
-    return dict(parts)
+    parts: dict[str, dict[SampleSource, Series]] = {}
+    for source in sources:
+        times, numbers = map(np.asarray, columns[source.figure, source.device, source.program])
+        order = np.argsort(times, kind="stable")
+        end_s = float(times.max(initial=_end_s(source, trace)))
+        parts.setdefault(source.figure, {})[source] = Series(times[order], numbers[order], end_s)
+    return parts
 
 
-def program_figures(trace: TraceData, outages: Sequence[Outage]) -> dict[str, ProgramFigure]:
-    figures = {}
-    for name, by_device in series_of(trace).items():
-        everything = _joined(list(by_device.values()))
-        devices = {
-            device: DeviceFigure(
-                statistics(series), fault_gaps(series, outages), _failed(trace, name, device)
-            )
-            for device, series in by_device.items()
-        }
-        figures[name] = ProgramFigure(statistics(everything), fault_gaps(everything, outages), devices)
-    return figures
+def by_name(by_source: Mapping[SampleSource, Series]) -> dict[str, Series]:
+    """Name each series of a figure after its device, and after its program if the device has several."""
+    programs = Counter(source.device for source in by_source)
+    return {
+        f"{source.device} ({source.program})" if programs[source.device] > 1 else source.device: series
+        for source, series in by_source.items()
+    }
 
 
-def statistics(series: Series) -> Statistics:
-    if not len(series.times_s):
+def program_figure(by_source: Mapping[SampleSource, Series], outages: Sequence[Outage]) -> ProgramFigure:
+    by_device: dict[str, list[Series]] = {}
+    for source, series in by_source.items():
+        by_device.setdefault(source.device, []).append(series)
+    gaps = [
+        [replace(gap, series=name if len(by_source) > 1 else "") for gap in fault_gaps(series, outages)]
+        for name, series in by_name(by_source).items()
+    ]
+    return ProgramFigure(
+        statistics(list(by_source.values())),
+        tuple(max(of_outage, key=lambda gap: gap.severity) for of_outage in zip(*gaps, strict=True)),
+        {device: DeviceFigure(statistics(parts)) for device, parts in by_device.items()},
+    )
+
+
+def statistics(parts: Sequence[Series]) -> Statistics:
+    values = np.concatenate([series.values for series in parts])
+    if not len(values):
         return Statistics()
-    numbers = series.values[~np.isnan(series.values)]
+    numbers = values[~np.isnan(values)]
+    gaps_s = np.concatenate([_gap_ends_s(series) - series.times_s for series in parts])
     return Statistics(
-        count=len(series.times_s),
+        count=len(values),
         numbers=len(numbers),
         mean=float(numbers.mean()) if len(numbers) else None,
         median=float(np.median(numbers)) if len(numbers) else None,
         p99=float(np.quantile(numbers, 0.99, method="inverted_cdf")) if len(numbers) else None,
-        gap_max_s=round(float(np.max(_gap_ends_s(series) - series.times_s)), 6),
+        gap_max_s=round(float(gaps_s.max()), 6),
     )
 
 
@@ -158,48 +178,24 @@ def fault_gaps(series: Series, outages: Sequence[Outage]) -> tuple[FaultGap, ...
     return tuple(gaps)
 
 
-def doubts(trace: TraceData, figures: Mapping[str, ProgramFigure]) -> Iterator[Diagnostic]:
-    """Warn about patterns that matched nothing or not only numbers, and about programs that failed."""
-    failed: dict[tuple[str, str], Diagnostic] = {}
+def doubts(trace: TraceData, samples: Mapping[str, Mapping[SampleSource, Series]]) -> Iterator[Diagnostic]:
+    """Warn about patterns that matched nothing, or not only numbers."""
+    has_failure = bool(program_exits.failed(trace))  # That is the likelier reason for silence.
     for source in trace.manifest.sample_sources:
-        found = figures[source.figure].by_device[source.device].statistics
+        is_text = np.isnan(samples[source.figure][source].values)
         hint = f"Compare the pattern with {source.log} in the run's folder."
-        if not found.count:
-            yield rules.NO_SAMPLES(f"no line matched {source.figure}", hint, subjects=[source.device])
-        elif 0 < found.numbers < found.count:
+        if not len(is_text):
+            message = f"no line matched {source.figure}"
+            yield rules.NO_SAMPLES(message, "" if has_failure else hint, subjects=[source.device])
+        elif is_text.any() and not is_text.all():
             message = f"some samples of {source.figure} are not numbers, and its mean leaves them out"
             yield rules.NOT_A_NUMBER(message, hint, subjects=[source.device])
-        if status := _failure_status(source, trace):
-            message = f"{source.program} ended with status {status}, so its figures may be incomplete"
-            failed[source.device, source.program] = rules.PROGRAM_FAILED(
-                message, f"See {source.log} in the run's folder.", subjects=[source.device]
-            )
-    yield from failed.values()
-
-
-def _failed(trace: TraceData, figure: str, device: str) -> tuple[str, ...]:
-    own = [each for each in trace.manifest.sample_sources if (each.figure, each.device) == (figure, device)]
-    return tuple(source.program for source in own if _failure_status(source, trace))
-
-
-def _failure_status(source: SampleSource, trace: TraceData) -> int:
-    """The last status of a program that was allowed to end. Any other failure is a process that died."""
-    last = trace.programs.last_exits.get((source.device, source.program))
-    return last.status if last and last.is_finished else 0
 
 
 def _end_s(source: SampleSource, trace: TraceData) -> float:
     """When the source's program ended with status 0 for the last time, or else the end of the run."""
     last = trace.programs.last_exits.get((source.device, source.program))
     return last.t_s if last and last.status == 0 else trace.manifest.duration_s
-
-
-def _joined(parts: Sequence[Series]) -> Series:
-    times_s = np.concatenate([part.times_s for part in parts])
-    order = np.argsort(times_s, kind="stable")
-    values = np.concatenate([part.values for part in parts])
-    end_s = max(*(part.end_s for part in parts), float(times_s.max(initial=0.0)))
-    return Series(times_s[order], values[order], end_s)
 
 
 def _gap_ends_s(series: Series) -> NDArray[np.float64]:

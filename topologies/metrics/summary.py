@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from topologies import figures
 from topologies.formats import csv_text
 from topologies.manifest import Manifest, Validity
-from topologies.metrics import incidents
+from topologies.metrics import incidents, program_exits
 from topologies.metrics.checks.judge import expectations, judge
 from topologies.metrics.clients.changes import Changes
 from topologies.metrics.clients.totals import Clients, StoreUse
@@ -37,7 +37,7 @@ from topologies.metrics.network.flows import Flows, flow_results
 from topologies.metrics.network.roaming import Roaming
 from topologies.metrics.network.traffic import LinkTraffic, Load, Traffic, link_traffic, load, traffic
 from topologies.metrics.power.energy import EnergyUse, energy_use
-from topologies.metrics.program_figures import ProgramFigure, doubts, program_figures
+from topologies.metrics.program_figures import ProgramFigure, doubts, program_figure, series_of
 from topologies.metrics.records.access import DeviceAccess, most_collisions_first
 from topologies.metrics.records.job_traffic import JobTraffic
 from topologies.metrics.records.reception import GatewayReception
@@ -109,6 +109,10 @@ class Health(msgspec.Struct, frozen=True):
     """Processes that ended unexpectedly, with their last line of output."""
     warnings: tuple[str, ...] = ()
     """Faults that had no effect, such as the restart of a running device, and a program's ignored lines."""
+    failed_programs: tuple[str, ...] = ()
+    """The user's programs whose last status is not 0, each as `ping on h1`."""
+    ended_programs: tuple[str, ...] = ()
+    """Those that ended with status 0, but lack `expected_to_end`."""
 
 
 class Summary(msgspec.Struct, frozen=True, kw_only=True):
@@ -356,10 +360,11 @@ def summary_of(trace: TraceData) -> Summary:
     flows = flow_results(trace)
     viewers = viewing(trace)
     ongoing_since_s, ongoing_fates = ongoing(outages, stop_s, analysis.accounts.between)
-    own_figures = program_figures(trace, outages)
+    samples = series_of(trace)
     in_trace = [
         *trace.programs.diagnostics(),
-        *doubts(trace, own_figures),
+        *program_exits.failures(trace),
+        *doubts(trace, samples),
         *incidents.skipped_faults(trace),
         *incidents.unstarted_groups(trace, in_storage),
         *analysis.accounts.resources.backlog_diagnostics(),
@@ -417,6 +422,8 @@ def summary_of(trace: TraceData) -> Summary:
             malformed=trace.malformed,
             ended_processes=tuple(trace.ended_processes),
             warnings=texts(in_trace),
+            failed_programs=program_exits.failed(trace),
+            ended_programs=program_exits.ended_early(trace),
         ),
         disk_losses=disk_losses(trace),
         dead_letters=dict(sorted(Counter(trace.dead_letters.values()).items())),
@@ -432,7 +439,7 @@ def summary_of(trace: TraceData) -> Summary:
         routes_pending_until_s=pending_until_s(analysis),
         ongoing_since_s=ongoing_since_s,
         ongoing=ongoing_fates,
-        own_figures=own_figures,
+        own_figures={name: program_figure(parts, outages) for name, parts in samples.items()},
     )
     if use.clients and not manifest.has_sensors:
         leaderless = within(analysis.stalls.leaderless, manifest.warmup_s, manifest.stop_s)
@@ -442,18 +449,19 @@ def summary_of(trace: TraceData) -> Summary:
         # Otherwise a protocol could meet every limit by finishing each observation at once.
         expected = {**expected, "finished_ratio": expected.get("finished_ratio", 0)}
     summary = replace(summary, expectations=expectations(expected, summary.row))
-    return _diagnosed(summary, manifest, in_trace)
+    return _diagnosed(summary, manifest, in_trace, program_exits.hint_on_deaths(trace))
 
 
-def _diagnosed(summary: Summary, manifest: Manifest, in_trace: Iterable[Diagnostic]) -> Summary:
+def _diagnosed(
+    summary: Summary, manifest: Manifest, in_trace: Iterable[Diagnostic], hint_on_deaths: str = ""
+) -> Summary:
+    deaths = [f"on {process.removesuffix('.')}" for process in summary.health.ended_processes]
     during = [
         *in_trace,
         *_storage_diagnostics(summary),
         *incidents.dead_letters(summary.dead_letters),
         *incidents.batteries(summary.energy, summary.outages, manifest),
-        *incidents.first_of(
-            rules.PROCESS_DIED, [f"on {process}" for process in summary.health.ended_processes]
-        ),
+        *incidents.first_of(rules.PROCESS_DIED, deaths, hint_on_deaths),
         *(rules.RUN_REPEATED(f"an attempt was discarded: {why}") for why in manifest.set_aside),
     ]
     diagnostics = manifest.validity_diagnostics()

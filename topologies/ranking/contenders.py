@@ -36,6 +36,17 @@ TRADE_OFF_FACTOR = 1.25
 """A loser's advantage in a cost or in battery life is reported from this factor on."""
 
 
+class Interruption(NamedTuple):
+    """A gap that a fault left in the samples of a program. The worst one sorts last."""
+
+    is_final: bool
+    """Whether the samples did not resume."""
+    gap_s: float
+    subject: str
+    """The figure, and its series if it has several."""
+    fault: str
+
+
 class Facts(NamedTuple):
     """What a headline uses beyond `summary.csv`. A campaign's journal keeps only some fields."""
 
@@ -91,6 +102,10 @@ class Facts(NamedTuple):
     """Whether the network has only the user's own hosts and programs."""
     failed_programs: tuple[str, ...] = ()
     """Each as `ping on h1`."""
+    ended_programs: tuple[str, ...] = ()
+    """Those that ended with status 0, but lack `expected_to_end`."""
+    interruption: Interruption | None = None
+    """The run's worst."""
 
 
 class RunRow(NamedTuple):

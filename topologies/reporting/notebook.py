@@ -105,7 +105,7 @@ def runs_chart(runs: Sequence[ShownRun]) -> Chart | None:
         caption = "Answered calls per second."
         drawings = time_charts.throughput(summaries, palette)
     elif runs[0].manifest.sample_sources:
-        figure = samples.samples_figure(runs[0], samples.samples_of(runs[0]))
+        figure = samples.samples_figure(runs[:1], samples.samples_of(runs[0]))
         image = image_bytes(figure, Path("samples.svg"), salt="samples")
         return Chart(f"The samples of seed {runs[0].row.seed}. {samples.CAPTION}", image.decode())
     else:

@@ -7,12 +7,13 @@ from typing import NamedTuple
 
 from topologies.figures import STATISTICS
 from topologies.formats import run_time, seconds
-from topologies.metrics.program_figures import INTERRUPTION_FACTOR, FaultGap, ProgramFigure
+from topologies.metrics.program_figures import FaultGap
 from topologies.ranking.contenders import Contender, Criterion, naming, swept_keys
 from topologies.reporting.answer.programs import are_plain, criterion, own_figures, points
 from topologies.reporting.grouping import fabric_label
 from topologies.reporting.rows import PARTIAL, Format, Spread, estimate_range
 from topologies.reporting.shown_runs import ShownRun
+from topologies.reporting.verdicts import tally
 from topologies.reporting.without_sensors import TRAFFIC
 
 _GAPS_MAX = 5
@@ -40,17 +41,19 @@ def grids(runs: Sequence[ShownRun], rows_max: int | None = None) -> list[Grid]:
 
 
 def plain_facts(runs: Sequence[ShownRun]) -> list[str]:
-    """The fabric, length, seeds and validity of a plain network's runs."""
+    """The fabric, length, seeds and validity of a plain network's runs, and any verdict other than safe."""
     seeds = max(point.seeds for point in points([run.row for run in runs]))
     lengths = [run_time(length_s) for length_s in sorted({run.manifest.duration_s for run in runs})]
     states = [run.summary.run.validity.replace("invalid", "INVALID") for run in runs]
-    tally = [f"{states.count(state)} {state}" for state in dict.fromkeys(states)]
+    verdicts = tally([run.summary for run in runs])
+    validities = [f"{states.count(state)} {state}" for state in dict.fromkeys(states)]
     single = f"seed {runs[0].row.seed}" if len({run.row.seed for run in runs}) == 1 else "one seed each"
     return [
         fabric_label([run.summary for run in runs]),
         " or ".join(lengths),
         f"means of {seeds} seeds" if seeds > 1 else single,
-        states[0] if len(tally) == 1 else ", ".join(tally),
+        states[0] if len(validities) == 1 else ", ".join(validities),
+        *([] if verdicts == "safe" else [verdicts]),
     ]
 
 
@@ -82,7 +85,7 @@ def figure_grid(runs: Sequence[ShownRun], *, by_device: bool = True) -> Grid:
 
 
 def fault_grid(runs: Sequence[ShownRun], rows_max: int | None = None) -> Grid:
-    """A row for each fault of each run and each figure, followed by its worst device if that stands out."""
+    """A row for each fault of each run and each figure."""
     entries = list(_fault_entries(runs))
     longest = sorted(range(len(entries)), key=lambda n: -entries[n].longest_s)[:rows_max]
     table: list[Sequence[str]] = []
@@ -91,7 +94,7 @@ def fault_grid(runs: Sequence[ShownRun], rows_max: int | None = None) -> Grid:
         if entry.heading != heading:
             heading = entry.heading
             table.append([heading, "", ""])
-        table += entry.rows
+        table.append(entry.row)
     notes = []
     if len(longest) < len(entries):
         notes.append(f"These are the {len(longest)} longest of {len(entries)} gaps. --details shows all.")
@@ -102,8 +105,8 @@ def fault_notes(runs: Sequence[ShownRun]) -> Iterator[str]:
     """The longest gaps of `fault_grid`, for a view that has no room for another table."""
     entries = sorted(_fault_entries(runs), key=lambda entry: -entry.longest_s)
     for entry in entries[:_GAPS_MAX]:
-        parts = [f"{label.strip()}: longest gap {gap}, {_as_clause(end)}" for label, gap, end in entry.rows]
-        yield f"{entry.heading}, {'; '.join(parts)}"
+        label, gap, end = entry.row
+        yield f"{entry.heading}, {label.strip()}: longest gap {gap}, {_as_clause(end)}"
     if entries[_GAPS_MAX:]:
         yield f"The report has {len(entries) - _GAPS_MAX} more gaps during faults."
 
@@ -115,7 +118,7 @@ def _as_clause(cell: str) -> str:
 class _FaultEntry(NamedTuple):
     heading: str
     """Names the figure and the run."""
-    rows: list[Sequence[str]]
+    row: Sequence[str]
     longest_s: float
 
 
@@ -134,23 +137,10 @@ def _fault_entries(runs: Sequence[ShownRun]) -> Iterator[_FaultEntry]:
         if run.row.invalid:
             which += " (INVALID)"
         for name, figure in run.summary.own_figures.items():
-            for n, gap in enumerate(figure.faults):
-                if not figure.statistics.count:  # The answer says so.
-                    continue
-                gaps = {gap.outage.label: gap, **_worst_device(figure, n)}
-                rows: list[Sequence[str]] = [[f"  {label}", *_gap_cells(gap)] for label, gap in gaps.items()]
-                yield _FaultEntry(name + which, rows, max(gap.gap_max_s or 0.0 for gap in gaps.values()))
-
-
-def _worst_device(figure: ProgramFigure, n: int) -> dict[str, FaultGap]:
-    """The device that fault `n` interrupted for longest, if the samples of the others hide that."""
-    gaps = {device: part.faults[n] for device, part in figure.by_device.items() if part.faults[n].interrupted}
-    if not gaps:
-        return {}
-    device = max(gaps, key=lambda device: gaps[device].gap_max_s or 0.0)
-    if (gaps[device].gap_max_s or 0.0) <= INTERRUPTION_FACTOR * (figure.faults[n].gap_max_s or 0.0):
-        return {}
-    return {f"  worst device: {device}": gaps[device]}
+            if figure.statistics.count:  # Otherwise the answer says that there are none.
+                for gap in figure.faults:
+                    row = [f"  {gap.outage.label}", *_gap_cells(gap)]
+                    yield _FaultEntry(name + which, row, gap.gap_max_s or 0.0)
 
 
 def _gap_cells(gap: FaultGap) -> list[str]:
@@ -158,9 +148,10 @@ def _gap_cells(gap: FaultGap) -> list[str]:
         return ["–", "no samples then"]
     if not gap.interrupted:
         return [seconds(gap.gap_max_s), "no interruption"]
+    length = seconds(gap.gap_max_s) + (f" on {gap.series}" if gap.series else "")
     if gap.resumed_after_s is None:
-        return [f"≥ {seconds(gap.gap_max_s)}", "did not resume"]
-    return [seconds(gap.gap_max_s), f"after {seconds(gap.resumed_after_s)}"]
+        return [f"≥ {length}", "did not resume"]
+    return [length, f"after {seconds(gap.resumed_after_s)}"]
 
 
 def _traffic_grid(runs: Sequence[ShownRun]) -> Grid:

@@ -21,7 +21,7 @@ from topologies.metrics.ledger.totals import Reason
 from topologies.metrics.summary import Summary, read_summary
 from topologies.metrics.survivability import tries_every_set
 from topologies.metrics.verdict import PERMANENTLY_DOWN
-from topologies.ranking.contenders import Facts, RunRow
+from topologies.ranking.contenders import Facts, Interruption, RunRow
 from topologies.reporting.device_labels import DeviceLabels
 from topologies.reporting.grouping import is_too_short_for_traffic
 from topologies.reporting.power import is_about_batteries
@@ -172,6 +172,8 @@ def facts_of(
         ground=schedule.ground if schedule else None,
         too_short_for_traffic=is_too_short_for_traffic(summary),
         failed_programs=failed_programs(summary),
+        ended_programs=summary.health.ended_programs,
+        interruption=interruption(summary),
     )
 
 
@@ -180,9 +182,24 @@ def failed_programs(summary: Summary) -> tuple[str, ...]:
     if summary.run.has_sensors and not summary.own_figures:
         return ()
     died = [f"{each.detail} on {each.subject}" for each in summary.outages if each.kind == "process-ended"]
-    parts = [part for figure in summary.own_figures.values() for part in figure.by_device.items()]
-    ended = [f"{program} on {device}" for device, part in parts for program in part.failed_programs]
-    return tuple(dict.fromkeys([*died, *ended]))
+    names = dict.fromkeys([*died, *summary.health.failed_programs])
+    return tuple(name for name in names if name not in summary.health.ended_programs)
+
+
+def interruption(summary: Summary) -> Interruption | None:
+    """The worst that a fault did to the programs' samples. A program's own exit is reported separately."""
+    found = [
+        Interruption(
+            gap.resumed_after_s is None,
+            gap.gap_max_s or 0.0,
+            f"{name} on {gap.series}" if gap.series else name,
+            gap.outage.label,
+        )
+        for name, figure in summary.own_figures.items()
+        for gap in figure.faults
+        if gap.interrupted and gap.outage.kind != "process-ended"
+    ]
+    return max(found, default=None)
 
 
 def _shared_narrows_sensing(folder: Path, manifest: Manifest) -> bool:

@@ -35,18 +35,19 @@ _PRIORITY_MAX = 2
 
 
 def chosen_figure(
-    name: str, also_known: Sequence[str] = (), own: Mapping[str, Sequence[str]] | None = None
+    name: str,
+    also_known: Sequence[str] = (),
+    own: Mapping[str, Sequence[str]] | None = None,
+    *,
+    plain: bool = False,
 ) -> Criterion:
     """The numeric column of `summary.csv` that `--figure` names. `own` has the devices of programs' figures.
 
-    Raises InputError, whose hint may also suggest the names in `also_known`.
+    The name of such a figure stands for its median. Raises InputError, whose hint may also suggest the names
+    in `also_known`, unless the network is `plain`.
     """
-    own_columns = {
-        column.key: column
-        for figure, devices in (own or {}).items()
-        for device in ("", *devices)
-        for column in (programs.criterion(figure, statistic, device) for statistic in figures.STATISTICS)
-    }
+    own_columns = {figure: programs.criterion(figure, "median") for figure in own or {}}
+    own_columns |= programs.own_criteria(own or {})
     if name in own_columns:
         return own_columns[name]
     numeric = [
@@ -56,7 +57,10 @@ def chosen_figure(
     ]
     column = figures.named(name)
     if column is None or column.name not in numeric:
-        raise unknown("figure", name, [*own_columns, *also_known, *numeric], "--figure")
+        traffic = [key for key in numeric if figures.COLUMNS[key].path.startswith("traffic.")]
+        raise unknown(
+            "figure", name, [*own_columns, *(traffic if plain else [*also_known, *numeric])], "--figure"
+        )
     kind = name.removeprefix(column.name)
     return by.compared(column, column.label.format(deadline="the deadline", kind=kind) or name, kind)
 
@@ -118,9 +122,7 @@ class Sweep:
         if not self.axes or not self._runs:
             return
         x, *others = self.axes
-        for figure in (
-            [chosen_figure(self._figure, own=self._own)] if self._figure else self._default_figures()
-        ):
+        for figure in self._figures():
             is_time = figure.format in (seconds, age, battery_life)
             unit = figures.RATIO if figure.share else figures.Unit("s" if is_time else "", figure.format)
             noun = key_words(figure.noun) if "_" in figure.noun else figure.noun
@@ -132,6 +134,13 @@ class Sweep:
             scale = [point for lines in panels.values() for line in lines.values() for point in line.values()]
             for suffix, lines in panels.items():
                 yield Curves(title + suffix, lines, x, unit, scale)
+
+    def _figures(self) -> list[Criterion]:
+        if not self._figure:
+            return self._default_figures()
+        if self._figure in self._own:
+            return programs.main_criteria(self._runs, self._figure)
+        return [chosen_figure(self._figure, own=self._own, plain=programs.are_plain(self._runs))]
 
     def _default_figures(self) -> list[Criterion]:
         """The rate, the figures that decide a winner, important rows of the short table, and own figures."""

@@ -42,23 +42,23 @@ def only_traffic(summaries: Sequence[Summary]) -> bool:
     return applies(summaries) and not any(summary.clients for summary in summaries)
 
 
-def answer_to(runs: Sequence[ShownRun]) -> list[str]:
+def answer_to(runs: Sequence[ShownRun], figure: str | None = None) -> list[str]:
     """The sentences of the answer, also for runs that have nothing to rank."""
     rows = [run.row for run in runs]
     if are_plain(rows):
-        return answer(rows)
+        return answer(rows, figure)
     blocked = flows.blocked([run.summary for run in runs])
     if only_traffic([run.summary for run in runs]):
         name_of = naming(rows)
         summaries = [run.summary.called(name_of(run.row)) for run in runs]
         if own_figures(rows):
-            return [*plain_answer(rows), *flows.sentences(summaries), *blocked]
+            return [*plain_answer(rows, figure), *flows.sentences(summaries), *blocked]
         return [
             *flows.sentences(summaries),
             *blocked,
             "The spec has no sensors, so only traffic and energy were measured.",
         ]
-    sentences = answer(rows)
+    sentences = answer(rows, figure)
     # They follow the headline, because a small terminal drops the last sentences.
     return [*sentences[:1], *blocked, *sentences[1:]]
 

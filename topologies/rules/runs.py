@@ -17,7 +17,7 @@ TRUNCATED_TRACE = Rule("truncated-trace", "warning", "The trace ends early, as a
 
 PROCESS_DIED = Rule("process-died", "warning", "A process on a device exited unexpectedly.")
 OUTPUT_IGNORED = Rule("output-ignored", "warning", "A sink program printed lines that are not observations.")
-PROGRAM_FAILED = Rule("program-failed", "warning", "A program with figures ended with a status other than 0.")
+PROGRAM_FAILED = Rule("program-failed", "warning", "A program that may end had a status other than 0.")
 NO_SAMPLES = Rule("no-samples", "warning", "No line of a program matched the pattern of a figure.")
 NOT_A_NUMBER = Rule("not-a-number", "warning", "The group of a figure's pattern held numbers and other text.")
 GROUP_NOT_STARTED = Rule("group-not-started", "warning", "A replica failed before its group had a leader.")

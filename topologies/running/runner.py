@@ -206,6 +206,7 @@ def _describe_run(
     fields = {"dilation": outcome.factor, "ports": plan.ports(), **fields}
     if chosen.fabric == "mininet":
         fields["sample_sources"] = tuple(sample_sources(experiment, plan))
+        fields["programs"] = {program.name: program.ready is not None for program in experiment.spec.program}
     diagnostics = [rules.EMULATOR_LIMIT(finding) for finding in outcome.validity.health.get("findings", ())]
     if outcome.validity.machine_was_late:
         from underlay.support.launcher import launcher

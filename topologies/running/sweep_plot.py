@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 
 from topologies.planning.experiment import Experiment
@@ -12,7 +12,7 @@ from topologies.running.grid import Point, Settings
 from underlay.errors import InputError
 
 
-def check_figure(figure: str, planned: Iterable[Experiment | Point], also_known: Sequence[str] = ()) -> None:
+def check_figure(figure: str, planned: Sequence[Experiment | Point], also_known: Sequence[str] = ()) -> None:
     """Raises InputError unless the runs will have this column."""
     own: dict[str, list[str]] = {}
     for experiment in planned:
@@ -20,7 +20,7 @@ def check_figure(figure: str, planned: Iterable[Experiment | Point], also_known:
             for name in program.figures:
                 devices = experiment.topology.devices(program.devices, f"program[{n}].devices")
                 own[name] = list(dict.fromkeys([*own.get(name, ()), *devices]))
-    chosen_figure(figure, also_known, own)
+    chosen_figure(figure, also_known, own, plain=all(each.spec.is_plain for each in planned))
 
 
 def check_chart(settings: Settings, plot: Path | str | None, out: Path | str | None) -> None:

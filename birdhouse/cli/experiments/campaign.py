@@ -143,21 +143,21 @@ def campaign(
                 "worst": result.worst,
                 "shrunk": result.shrunk,
                 "leads": result.leads,
-                "answer": wording.answer(result),
+                "answer": wording.answer(result, figure),
                 "left_out": texts(wording.exclusions(result)),
             }
         )
     else:
         last_line = f"report: {result.folder / 'report.html'}" if with_report else f"results: {result.folder}"
         if show_all:
-            _print_all(result, last_line)
+            _print_all(result, last_line, figure)
         else:
-            _print_screen(result, last_line)
+            _print_screen(result, last_line, figure)
     if result.counts["failed"]:
         raise typer.Exit(EXIT_UNMET)
 
 
-def _print_screen(result: Campaign, last_line: str) -> None:
+def _print_screen(result: Campaign, last_line: str, figure: str | None) -> None:
     from birdhouse.cli.experiments.one_screen import one_screen
     from topologies.studies.campaigns import wording
 
@@ -170,14 +170,14 @@ def _print_screen(result: Campaign, last_line: str) -> None:
         if finding.command:
             notes.append(finding.command)
     notes += other_notes
-    print(one_screen(wording.cell_rows(result), notes, wording.answer(result), last_line))
+    print(one_screen(wording.cell_rows(result), notes, wording.answer(result, figure), last_line))
 
 
-def _print_all(result: Campaign, last_line: str) -> None:
+def _print_all(result: Campaign, last_line: str, figure: str | None) -> None:
     from birdhouse.cli.tables import console, rows_table
     from topologies.studies.campaigns import wording
 
-    print(*wording.answer(result), "", sep="\n")
+    print(*wording.answer(result, figure), "", sep="\n")
     console().print(rows_table(wording.cell_rows(result)))
     print(*wording.notes(result), *wording.leads(result), sep="\n")
     console().print(rows_table(wording.worst_rows(result)))

@@ -40,15 +40,15 @@ def print_comparison(comparison: Comparison, *, show_all: bool, figure: str | No
     runs = shown_runs([run.folder for run in comparison.runs], comparison.names())
     tables = comparison_tables(comparison, labels_of(runs), power_is_stated=states_power(runs))
     if are_plain([run.row for run in runs]):
-        _print_all([], runs, comparison.folder, show_all=show_all or "_of_" in (figure or ""))
+        _print_all([], runs, comparison.folder, show_all=show_all or "_of_" in (figure or ""), figure=figure)
     elif without_sensors.only_traffic([run.summary for run in runs]):
-        _print_all(tables, runs, comparison.folder)
+        _print_all(tables, runs, comparison.folder, figure=figure)
     elif not show_all:
         print_lines(screen(runs, comparison.folder, figure))
     elif any(run.row.killed for run in runs):
-        _print_all([survival_table(comparison)], runs, comparison.folder)
+        _print_all([survival_table(comparison)], runs, comparison.folder, figure=figure)
     else:
-        _print_all(tables, runs, comparison.folder)
+        _print_all(tables, runs, comparison.folder, figure=figure)
 
 
 def exit_if_unmet(runs: Iterable[Run]) -> None:
@@ -59,16 +59,23 @@ def exit_if_unmet(runs: Iterable[Run]) -> None:
         raise typer.Exit(EXIT_UNMET)
 
 
-def answer_of(comparison: Comparison) -> list[str]:
-    return without_sensors.answer_to(shown_runs([run.folder for run in comparison.runs], comparison.names()))
+def answer_of(comparison: Comparison, figure: str | None = None) -> list[str]:
+    return without_sensors.answer_to(
+        shown_runs([run.folder for run in comparison.runs], comparison.names()), figure
+    )
 
 
 def _print_all(
-    tables: Iterable[Table], runs: Sequence[ShownRun], folder: Path, *, show_all: bool = True
+    tables: Iterable[Table],
+    runs: Sequence[ShownRun],
+    folder: Path,
+    *,
+    show_all: bool = True,
+    figure: str | None = None,
 ) -> None:
     from birdhouse.cli.analysis.job_tables import print_run_jobs  # imports the job engine
 
-    print_lines([*answer_lines(runs), Text()])
+    print_lines([*answer_lines(runs, figure), Text()])
     for further_table in tables:
         console().print(further_table)
     print_lines(program_lines(runs, show_all=show_all))

@@ -41,7 +41,8 @@ FigureOption = Annotated[
     str | None,
     typer.Option(
         metavar="NAME",
-        help="The column of summary.csv that a sweep's curves show.",
+        help="The column of summary.csv that a sweep's curves show. With the name of a program's figure, "
+        "--plot draws its samples over time, for a sweep or a single run.",
         rich_help_panel=STUDIES,
     ),
 ]
@@ -194,7 +195,7 @@ def compare(
         document: dict[str, object] = {
             "folder": str(comparison.folder),
             "runs": comparison.table(),
-            "answer": answer_of(comparison),
+            "answer": answer_of(comparison, figure),
         }
         if robustness:
             document["robustness"] = robustness

@@ -22,6 +22,7 @@ def pings(times_s, value=10.0):
 def printed_run(folder, lines, *, exits=(), expect=None, plain=False, **spec):
     """`lines` has the times and texts of each device. `exits` has the time, device and status of programs.
 
+    A device may be a pair with the name of a program. An exit may end in a dict of further fields.
     `plain` disguises the run as one of a plain network.
     """
     spec = {
@@ -35,12 +36,14 @@ def printed_run(folder, lines, *, exits=(), expect=None, plain=False, **spec):
     birdhouse.run(spec, fabric="simulation", out=folder, report=False)
     (folder / "logs").mkdir(exist_ok=True)
     sources = []
-    for device, printed in lines.items():
-        log = f"logs/{device}-ping.log"
+    for key, printed in lines.items():
+        device, program = (key, "ping") if isinstance(key, str) else key
+        log = f"logs/{device}-{program}.log"
         (folder / log).write_text("".join(f"{t_s:.3f} {text}\n" for t_s, text in printed))
-        sources.append(SampleSource("rtt_ms", device, "ping", PATTERN, log))
+        sources.append(SampleSource("rtt_ms", device, program, PATTERN, log))
     _add_exits(folder / "trace.jsonl", exits)
     manifest = replace(Manifest.read(folder), sample_sources=tuple(sources), expect=expect or {})
+    manifest = replace(manifest, programs={"ping": False, "client": False})
     if plain:
         manifest = replace(manifest, architecture="plain", sink="", diagnostics=(), notes=())
     write_samples(sources, folder, manifest.duration_s)
@@ -52,6 +55,7 @@ def printed_run(folder, lines, *, exits=(), expect=None, plain=False, **spec):
 def _add_exits(trace, exits):
     records = [json.loads(line) for line in trace.read_text().splitlines()]
     ended = {"event": "process-ended", "program": "ping", "cause": "finished"}
-    records += [{"t": t_s, "device": device, "status": status, **ended} for t_s, device, status in exits]
+    for t_s, device, status, *further in exits:
+        records.append({"t": t_s, "device": device, "status": status, **ended, **dict(*further)})
     records.sort(key=lambda record: record["t"])
     trace.write_text("".join(json.dumps(record, separators=(",", ":")) + "\n" for record in records))

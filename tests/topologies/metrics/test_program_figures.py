@@ -42,6 +42,11 @@ def test_the_columns_agree_with_the_standard_library(tmp_path):
         (row,) = csv.DictReader(file)
     groups = {f"_of_{device}": own for device, own in samples.items()}
     groups[""] = sorted(samples["cam1"] + samples["cam2"])
+    gaps_s = {
+        f"_of_{device}": max(b - a for a, b in pairwise([*(t_s for t_s, _ in own), 20]))
+        for device, own in samples.items()
+    }
+    gaps_s[""] = max(gaps_s.values())
     for suffix, own in groups.items():
         values = sorted(value for _, value in own)
         expected = {
@@ -49,7 +54,7 @@ def test_the_columns_agree_with_the_standard_library(tmp_path):
             "mean": statistics.fmean(values),
             "median": statistics.median(values),
             "p99": values[len(values) * 99 // 100 - 1],
-            "gap_max_s": max(b - a for a, b in pairwise([*(t_s for t_s, _ in own), 20])),
+            "gap_max_s": gaps_s[suffix],
         }
         assert {name: float(row[f"rtt_ms_{name}{suffix}"]) for name in expected} == pytest.approx(expected)
     saved = [(row["time_s"], row["value"]) for row in run.samples() if row["device"] == "cam2"]
@@ -69,11 +74,21 @@ def test_each_fault_gets_its_own_gap(tmp_path):
     ]
 
 
-def test_another_device_does_not_hide_a_gap(tmp_path):
-    lines = {"cam1": pings([*ticks(0, 5), *ticks(8, 20)]), "cam2": pings(ticks(0, 20))}
-    figure = printed_run(tmp_path / "run", lines, fault=[cut(5.05, 2)]).summary.own_figures["rtt_ms"]
-    assert [gap.interrupted for gap in figure.faults] == [False]
-    assert [gap.gap_max_s for gap in figure.by_device["cam1"].faults] == [3.0]
+@pytest.mark.parametrize(("other", "name"), [("cam2", "cam1"), (("cam1", "client"), "cam1 (ping)")])
+def test_another_series_does_not_hide_a_gap(tmp_path, other, name):
+    lines = {other: pings(ticks(0, 20)), "cam1": pings([*ticks(0, 5), *ticks(8, 20)])}
+    run = printed_run(tmp_path / "run", lines, fault=[cut(5.05, 2)], expect={"rtt_ms_gap_max_s": "< 1"})
+    (gap,) = run.summary.own_figures["rtt_ms"].faults
+    assert (gap.gap_max_s, gap.interrupted, gap.series) == (3.0, True, name)
+    assert [unmet.actual for unmet in run.summary.unmet] == [3.0]
+    assert run.summary.row["rtt_ms_gap_max_s_of_cam1"] == 3.0
+
+
+def test_a_series_that_did_not_resume_is_worse_than_a_longer_gap(tmp_path):
+    lines = {"cam1": pings([*ticks(0, 5), *ticks(19, 20)]), "cam2": pings(ticks(0, 15))}
+    run = printed_run(tmp_path / "run", lines, fault=[cut(5.05)])
+    (gap,) = run.summary.own_figures["rtt_ms"].faults
+    assert (gap.gap_max_s, gap.resumed_after_s, gap.series) == (5.0, None, "cam2")
 
 
 @pytest.mark.parametrize(("status", "gap_s", "is_reported"), [(0, 0.5, False), (1, 15.0, True)])

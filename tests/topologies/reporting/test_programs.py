@@ -12,7 +12,7 @@ from topologies.metrics.program_figures import Series
 from topologies.ranking.contenders import Facts, RunRow
 from topologies.reporting import write
 from topologies.reporting.answer.sentences import answer
-from topologies.reporting.charts.samples import thinned
+from topologies.reporting.charts.samples import chosen_samples, samples_figure, swept_samples, thinned
 from topologies.reporting.charts.sweep_axes import Axis
 from topologies.reporting.program_tables import fault_grid, figure_grid
 from topologies.reporting.shown_runs import shown_runs
@@ -87,9 +87,76 @@ def test_beside_sensors_every_view_names_the_device_whose_gap_the_others_hide(tm
     run = printed_run(tmp_path, {"cam1": pings(PAUSED), "cam2": pings(ALWAYS)}, fault=[CUT])
     short = printed(run, capsys)
     assert "rtt_ms, median 10" in short
-    assert "no interruption; worst device: cam1: longest gap 5 s, resumed after 4.5 s" in short
+    assert "The longest interruption of rtt_ms on cam1 was 5 s, after link-down" in run._view().answer[0]
+    assert "longest gap 5 s on cam1, resumed after 4.5 s" in short
     for text in (printed(run, capsys, show_all=True), page(run)):
-        assert "500 ms no interruption worst device: cam1 5 s after 4.5 s" in text
+        assert "5 s on cam1 after 4.5 s" in text
+
+
+@pytest.mark.parametrize(
+    ("times_s", "ending"),
+    [
+        (PAUSED, "The longest interruption of rtt_ms was 5 s, after link-down cam1 – hub at 5.0 s."),
+        (ALWAYS[:10], "did not resume after link-down cam1 – hub at 5.0 s: a gap of at least 16 s."),
+        (ALWAYS, "and a p99 of 10."),
+    ],
+)
+def test_an_interruption_and_an_unmet_expectation_precede_the_tables(tmp_path, capsys, times_s, ending):
+    run = printed_run(
+        tmp_path, {"cam1": pings(times_s)}, fault=[CUT], plain=True, expect={"rtt_ms_p99": "< 1"}
+    )
+    assert run._view().answer[0].endswith(ending)
+    assert "NOT MET" in printed(run, capsys).partition("samples mean")[0]
+
+
+@pytest.mark.parametrize("cause", ["error", "finished"])
+@pytest.mark.parametrize("at_s", [0.1, 3])
+def test_a_failed_program_gets_one_message(tmp_path, capsys, cause, at_s):
+    ended = {"program": "client", "cause": cause, "last_lines": ["Connection refused"]}
+    run = printed_run(tmp_path, {"cam1": []}, exits=[(at_s, "cam2", 7, ended)], plain=True)
+    assert printed(run, capsys).startswith("The program client on cam2 FAILED.")
+    assert "· degraded" in printed(run, capsys)
+    (failure,) = [each for each in run.diagnostics if "client" in each.message]
+    assert failure.message.endswith("status 7: Connection refused")
+    assert ("needs ping, give that program `ready`" in failure.hint) == (at_s < 1)
+    assert not any("pattern" in each.hint for each in run.diagnostics)
+
+
+def test_a_program_that_ended_well_has_not_failed(tmp_path, capsys):
+    run = printed_run(
+        tmp_path, {"cam1": pings([1])}, exits=[(2.3, "cam1", 0, {"cause": "error"})], plain=True
+    )
+    assert "FAILED" not in printed(run, capsys)
+    (ended,) = [each for each in run.diagnostics if each.code == "process-died"]
+    assert "ping ended at 2.3 s, status 0" in ended.message
+    assert "expected_to_end = true" in ended.hint
+
+
+def test_the_headline_describes_the_chosen_column():
+    rows = swept({10: [20], 100: [90]})
+    start = "As link queue goes from 10 ms to 100 ms,"
+    assert answer(rows, "rtt_ms_median_of_h1") == [
+        f"{start} rtt_ms_median_of_h1 goes from 21 to 91.",
+        f"{start} the median of rtt_ms goes from 20 to 90.",
+    ]
+    assert answer(rows, "rtt_ms") == answer(rows)
+
+
+def test_a_plain_network_is_offered_only_its_own_columns():
+    with pytest.raises(InputError, match="rtt_ms") as refusal:
+        Sweep(swept({10: [20], 100: [90]}), "zzz").main_panels()
+    assert not re.findall("latency|energy|storage", str(refusal.value))
+
+
+def test_each_program_and_each_swept_value_has_its_own_line(tmp_path):
+    printed_run(tmp_path / "a", {"cam1": pings(ALWAYS, 1), ("cam1", "client"): pings(ALWAYS, 2)}, fault=[CUT])
+    printed_run(tmp_path / "b", {"cam1": pings(ALWAYS, 3)})
+    a, b = shown_runs([tmp_path / "a", tmp_path / "b"])
+    assert list(chosen_samples(a, "rtt_ms_p99_of_cam1")["rtt_ms"]) == ["cam1 (ping)", "cam1 (client)"]
+    (axes,) = samples_figure([a, b], swept_samples({"a": a, "b": b}, "rtt_ms")).axes
+    lines = {line.get_label(): set(line.get_ydata()) for line in axes.get_legend_handles_labels()[0]}
+    assert lines == {"a, cam1 (ping)": {1}, "a, cam1 (client)": {2}, "b": {3}}
+    assert not axes.patches  # Only one of the runs had the fault.
 
 
 def test_seeds_give_a_mean_and_its_interval(tmp_path):

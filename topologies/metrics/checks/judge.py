@@ -113,7 +113,7 @@ def expectations(table: Mapping[str, float | str], row: Mapping[str, Any]) -> tu
 
 
 def _figures_missing(doubts: Sequence[Diagnostic]) -> Check:
-    """Counts the patterns that matched nothing, and the programs with figures that ended with an error."""
+    """Counts the patterns that matched nothing, and the programs that ended with an error."""
     failures = [doubt for doubt in doubts if doubt.code == PROGRAM_FAILED.code]
     problems = failures + [doubt for doubt in doubts if doubt.code == NO_SAMPLES.code]
     if not problems:

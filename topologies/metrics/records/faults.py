@@ -183,6 +183,8 @@ class FaultRecords(Topic):
         if cause:  # older traces have no cause, so a failure looks like a normal exit
             self.timeline.append(ProcessExit(record["t"], record["device"], record["program"], cause))
         how = _CAUSES.get(cause, "by itself")
+        if cause == "error" and not record["status"]:
+            how = f"at {record['t']:.1f} s"
         message = f"{record['device']}: {record['program']} ended {how}, status {record['status']}"
         last_lines = record.get("last_lines")
         if last_lines and last_lines[-1]:

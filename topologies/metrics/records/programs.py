@@ -21,6 +21,8 @@ class ProgramExit(NamedTuple):
     status: int
     is_finished: bool
     """Whether the spec allows this exit."""
+    line: str
+    """The last line of its output."""
 
 
 class ProgramRecords:
@@ -50,7 +52,8 @@ class ProgramRecords:
     @reads("process-ended")
     def _on_process_ended(self, record: Record) -> None:
         is_finished = record.get("cause") == "finished"
-        ended = ProgramExit(record["t"], record["status"], is_finished)
+        line = (record.get("last_lines") or [""])[-1]
+        ended = ProgramExit(record["t"], record["status"], is_finished, line)
         self.last_exits[record["device"], record["program"]] = ended
 
     @reads("process-restarted")

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 from topologies import figures
+from topologies.formats import seconds
 from topologies.ranking.contenders import Contender, Criterion, RunRow, compared, grouped, runs_of, swept_keys
 from topologies.reporting.answer.phrases import listed, naming_in_words, sentence
 from topologies.reporting.answer.sweep import values_of
@@ -38,6 +39,16 @@ def criterion(figure: str, statistic: str, device: str = "") -> Criterion:
     return compared(column, column.label.format(kind=device), device)
 
 
+def own_criteria(own: Mapping[str, Sequence[str]]) -> dict[str, Criterion]:
+    """The columns of these figures on these devices, by name."""
+    return {
+        column.key: column
+        for figure, devices in own.items()
+        for device in ("", *devices)
+        for column in (criterion(figure, statistic, device) for statistic in figures.STATISTICS)
+    }
+
+
 def main_criteria(rows: Sequence[RunRow], figure: str) -> list[Criterion]:
     """The median and p99 of samples with values, else their count and longest gap. Empty without samples."""
     if any(run.row.get(f"{figure}_median") is not None for run in rows):
@@ -60,30 +71,74 @@ def points(rows: Sequence[RunRow]) -> list[Contender]:
     return [point.without_invalid() if point.without_invalid().runs else point for point in everything]
 
 
-def plain_answer(rows: Sequence[RunRow]) -> list[str]:
-    """The headline, which begins with whatever makes the figures doubtful, and further sentences."""
+def plain_answer(rows: Sequence[RunRow], chosen: str | None = None) -> list[str]:
+    """The headline, which begins with whatever makes the figures doubtful, and further sentences.
+
+    `chosen` is the value of `--figure`.
+    """
     field = points(rows)
     own = own_figures(rows)
     results = [text for figure in own for text in _result(field, figure)]
     opening = [*_invalid(rows, field), *doubts(rows)]
-    if results:
-        opening.append(f"{_range(field)}{'; '.join(results[:_HEADLINE_FIGURES])}.")
+    on_chosen = chosen_result(rows, chosen)
+    shown = 0 if on_chosen else _HEADLINE_FIGURES
+    if results[:shown]:
+        opening.append(f"{_range(field)}{'; '.join(results[:shown])}.")
+    opening += [*on_chosen, *interruption(rows)]
     if not own:
         opening.append("No program has figures, so only traffic was measured.")
-    return [" ".join(opening), *(f"{text}." for text in results[_HEADLINE_FIGURES:])]
+    further = [f"{_range(field)}{text}." for text in results[shown:]]
+    return [" ".join(opening), *(text for text in further if text not in on_chosen)]
+
+
+def chosen_result(rows: Sequence[RunRow], chosen: str | None) -> list[str]:
+    """A sentence on a program's figure, on one of its columns, or on any column of a plain network."""
+    own = own_figures(rows)
+    column = figures.named(chosen or "", own)
+    if not chosen or not (own or are_plain(rows)):
+        return []
+    field = points(rows)
+    if chosen in own:
+        return [f"{_range(field)}{text}." for text in _result(field, chosen)]
+    figure = own_criteria(own).get(chosen)
+    if figure is None and column and are_plain(rows):
+        figure = compared(column, chosen, chosen.removeprefix(column.name))
+    if figure is None:
+        return []
+    course = _change(field, figure) if len(field) > 1 else f"is {_text(field[0], figure)}"
+    return [f"{_range(field)}{chosen} {course}."]
+
+
+def interruption(rows: Sequence[RunRow]) -> list[str]:
+    """A sentence on the worst gap that a fault left in the samples, if there is any."""
+    if not any(run.facts.interruption for run in rows):
+        return []
+    field = points(rows)
+    found = [(run.facts.interruption, at.name) for at in field for run in at.runs if run.facts.interruption]
+    if not found:
+        return []
+    worst, name = max(found)
+    fault = f"{worst.fault}, with {name}" if len(field) > 1 else worst.fault
+    if worst.is_final:
+        gap = f"a gap of at least {seconds(worst.gap_s)}"
+        return [f"The samples of {worst.subject} did not resume after {fault}: {gap}."]
+    return [f"The longest interruption of {worst.subject} was {seconds(worst.gap_s)}, after {fault}."]
 
 
 def doubts(rows: Sequence[RunRow]) -> Iterator[str]:
-    """A sentence for the programs that failed, and one for each figure that matched nothing somewhere."""
+    """Sentences on the programs that failed or ended, and on each figure that matched nothing somewhere."""
 
     def among(affected: Sequence[RunRow]) -> str:
         return f" in {len(affected)} of {len(rows)} runs" if len(affected) < len(rows) else ""
 
-    failing = [run for run in rows if run.facts.failed_programs]
-    if failing:
-        names = list(dict.fromkeys(name for run in failing for name in run.facts.failed_programs))
-        noun = "program" if len(names) == 1 else "programs"
-        yield f"The {noun} {listed(names)} FAILED{among(failing)}."
+    for verb, by_run in (
+        ("FAILED", [run.facts.failed_programs for run in rows]),
+        ("ended before the run did", [run.facts.ended_programs for run in rows]),
+    ):
+        if names := list(dict.fromkeys(name for own in by_run for name in own)):
+            affected = [run for run, own in zip(rows, by_run, strict=True) if own]
+            noun = "program" if len(names) == 1 else "programs"
+            yield f"The {noun} {listed(names)} {verb}{among(affected)}."
     for figure, devices in own_figures(rows).items():
         columns = {device: f"{figure}_count_of_{device}" for device in devices}
         silent = [device for device in devices if any(run.row.get(columns[device]) == 0 for run in rows)]

@@ -41,7 +41,7 @@ from topologies.reporting.answer.phrases import (
     noun_of,
     sentence,
 )
-from topologies.reporting.answer.programs import are_plain, doubts, plain_answer
+from topologies.reporting.answer.programs import are_plain, chosen_result, doubts, interruption, plain_answer
 from topologies.reporting.answer.result import rate_of_all, result_clauses
 from topologies.reporting.answer.store import store_clauses
 from topologies.reporting.answer.sweep import trend_keys
@@ -59,16 +59,15 @@ from underlay.wording import counted
 HEADLINE_SENTENCES = 2
 
 
-def answer(rows: Sequence[RunRow]) -> list[str]:
-    """Return the headline, and then sentences that qualify it."""
+def answer(rows: Sequence[RunRow], figure: str | None = None) -> list[str]:
+    """Return the headline, and then sentences that qualify it. `figure` is the value of `--figure`."""
     if are_plain(rows):
-        return plain_answer(rows)
+        return plain_answer(rows, figure)
     ip_runs = lorawan.ip_runs(rows)
-    if not ip_runs:
-        opening, *details = _sentences(rows)
-        return [opening, *doubts(rows), *details]
-    opening, *details = _sentences(lorawan.competitors(rows))
-    return [opening, *doubts(rows), sentence(lorawan.ip_clause(ip_runs)), *details]
+    opening, *details = _sentences(lorawan.competitors(rows) if ip_runs else rows)
+    if ip_runs:
+        details.insert(0, sentence(lorawan.ip_clause(ip_runs)))
+    return [" ".join([*chosen_result(rows, figure), opening, *interruption(rows)]), *doubts(rows), *details]
 
 
 def _sentences(rows: Sequence[RunRow]) -> list[str]:

@@ -1,6 +1,6 @@
 """Draws the samples of a run's programs over time, with the faults marked, for a page and for print.
 
-Samples with values are a line for each device, which is broken at gaps. Samples without are upright marks.
+Samples with values are a line for each series, which is broken at gaps. Samples without are upright marks.
 """
 
 from __future__ import annotations
@@ -14,8 +14,9 @@ from matplotlib.lines import Line2D
 from msgspec.structs import replace
 
 from topologies.figures import STATISTICS
-from topologies.metrics.program_figures import INTERRUPTION_FACTOR, Series, series_of
+from topologies.metrics.program_figures import INTERRUPTION_FACTOR, Series, by_name, series_of
 from topologies.metrics.records.trace_data import TraceData
+from topologies.reporting.answer.programs import points
 from topologies.reporting.charts import time_charts
 from topologies.reporting.charts.canvas import abridged
 from topologies.reporting.charts.distributions import Floats
@@ -28,7 +29,7 @@ from topologies.reporting.shown_runs import ShownRun
 from underlay.errors import InputError, unknown
 
 Samples = Mapping[str, Mapping[str, Series]]
-"""By figure and device."""
+"""By figure, and by the name of the series."""
 
 CAPTION = "A line ends at a gap in the samples. An upright mark is a sample without a value."
 _COLUMNS = 1000
@@ -42,7 +43,23 @@ _FAULT = "#b3261e"
 
 def samples_of(run: ShownRun) -> Samples:
     """Raises InputError."""
-    return series_of(TraceData.of(run.folder)) if run.manifest.sample_sources else {}
+    found = series_of(TraceData.of(run.folder)) if run.manifest.sample_sources else {}
+    return {figure: by_name(by_source) for figure, by_source in found.items()}
+
+
+def first_runs(shown: Sequence[ShownRun]) -> dict[str, ShownRun]:
+    """The first run at each point of a sweep, by the point's name."""
+    field = points([run.row for run in shown])
+    return {point.name: next(run for run in shown if run.row is point.runs[0]) for point in field}
+
+
+def swept_samples(runs: Mapping[str, ShownRun], figure: str) -> Samples:
+    """One figure's series in all these runs, named after their runs. Raises InputError."""
+    lines: dict[str, Series] = {}
+    for point, run in runs.items():
+        own = samples_of(run).get(figure, {})
+        lines |= {f"{point}, {name}" if len(own) > 1 else point: series for name, series in own.items()}
+    return {figure: lines}
 
 
 def chosen_samples(run: ShownRun, name: str | None) -> Samples:
@@ -53,27 +70,31 @@ def chosen_samples(run: ShownRun, name: str | None) -> Samples:
         raise InputError("the run has no samples to draw", file=run.folder, key="--plot", hint=hint)
     if name is None:
         return samples
-    choices: dict[str, Samples] = {figure: {figure: by_device} for figure, by_device in samples.items()}
-    for figure, by_device in samples.items():
+    choices: dict[str, Samples] = {figure: {figure: by_series} for figure, by_series in samples.items()}
+    for figure, by_series in samples.items():
         for statistic in STATISTICS:
-            choices.setdefault(f"{figure}_{statistic}", {figure: by_device})
-            for device, series in by_device.items():
-                choices[f"{figure}_{statistic}_of_{device}"] = {figure: {device: series}}
+            choices.setdefault(f"{figure}_{statistic}", {figure: by_series})
+        # `samples` has the series in the order of their sources.
+        devices = [source.device for source in run.manifest.sample_sources if source.figure == figure]
+        for device, (line, series) in zip(devices, by_series.items(), strict=True):
+            for statistic in STATISTICS:
+                column = f"{figure}_{statistic}_of_{device}"
+                choices[column] = {figure: {**choices.get(column, {}).get(figure, {}), line: series}}
     if name not in choices:
         raise unknown("figure", name, list(choices), "--figure")
     return choices[name]
 
 
 def page_charts(
-    run: ShownRun, figure: str, by_device: Mapping[str, Series], palette: Palette, name: str
+    run: ShownRun, figure: str, by_series: Mapping[str, Series], palette: Palette, name: str
 ) -> dict[str, str]:
     """The wide and the narrow chart of one figure. `name` must be unique in the page."""
     end_s = run.manifest.duration_s
     whole = replace(run.summary, run=replace(run.summary.run, warmup_s=0.0, stop_s=end_s))
     drawings = {}
     for frame, canvas in time_charts.frames([whole], time_charts.PAGE_PX, names=()):
-        _draw(canvas.axes, by_device, palette, end_s, width=1.5)
-        if np.isnan(np.concatenate([series.values for series in by_device.values()])).all():
+        _draw(canvas.axes, by_series, palette, end_s, width=1.5)
+        if np.isnan(np.concatenate([series.values for series in by_series.values()])).all():
             # The margin is narrow, and the legend has the whole names.
             lanes = [abridged(label.get_text(), 7) for label in canvas.axes.get_yticklabels()]
             canvas.axes.set_yticklabels(lanes, parse_math=False)
@@ -81,25 +102,33 @@ def page_charts(
     return drawings
 
 
-def samples_figure(run: ShownRun, samples: Samples, new_figure: Callable[..., Figure] = Figure) -> Figure:
-    """A panel for each figure, at the width of a printed page."""
+def samples_figure(
+    runs: Sequence[ShownRun], samples: Samples, new_figure: Callable[..., Figure] = Figure
+) -> Figure:
+    """A panel for each figure, at the width of a printed page. It marks the faults that all runs share."""
     figure = new_figure(dpi=120, layout="constrained")
-    palette = ImagePalette(device for by_device in samples.values() for device in by_device)
-    end_s = run.manifest.duration_s
+    palette = ImagePalette(name for by_series in samples.values() for name in by_series)
+    end_s = max(run.manifest.duration_s for run in runs)
+    spans = [[(each.label, round(each.until(end_s), 1)) for each in run.summary.outages] for run in runs]
+    outages = [
+        outage
+        for outage, span in zip(runs[0].summary.outages, spans[0], strict=True)
+        if all(span in others for others in spans)
+    ]
     panels = figure.subplots(len(samples), sharex=True, squeeze=False)[:, 0]
     keys: dict[str, Line2D] = {}
-    for axes, (name, by_device) in zip(panels, samples.items(), strict=True):
-        keys |= _draw(axes, by_device, palette, end_s, width=0.9)
+    for axes, (name, by_series) in zip(panels, samples.items(), strict=True):
+        keys |= _draw(axes, by_series, palette, end_s, width=0.9)
         axes.set_ylabel(name, fontsize=TEXT_PT)
         axes.spines[["top", "right"]].set_visible(False)
         axes.tick_params(labelsize=TEXT_PT, length=2.5)
         axes.set(axisbelow=True, xlim=(0, end_s))
-        for outage in run.summary.outages:
+        for outage in outages:
             axes.axvspan(outage.start_s, outage.until(end_s), color=_FAULT, alpha=0.1, linewidth=0, zorder=0)
             axes.axvline(outage.start_s, color=_FAULT, linewidth=0.6, zorder=1)
     time_axis(panels[-1].xaxis, 0, end_s, 10)
     panels[-1].set_xlabel("time", fontsize=TEXT_PT)
-    labels = outage_labels(run.summary.outages, 0, end_s, _LABELS_PX, 0)
+    labels = outage_labels(outages, 0, end_s, _LABELS_PX, 0)
     for label in labels:
         panels[0].annotate(
             label.text, (label.x_px / _LABELS_PX, 1), xycoords="axes fraction", color=_FAULT,
@@ -136,27 +165,27 @@ def thinned(series: Series, end_s: float) -> tuple[Floats, Floats]:
 
 
 def _draw(
-    axes: Axes, by_device: Mapping[str, Series], palette: Palette, end_s: float, width: float
+    axes: Axes, by_series: Mapping[str, Series], palette: Palette, end_s: float, width: float
 ) -> dict[str, Line2D]:
-    """Return the line of each device that has values."""
+    """Return the line of each series that has values."""
     lines = {}
-    has_values = any(not np.isnan(series.values).all() for series in by_device.values())
+    has_values = any(not np.isnan(series.values).all() for series in by_series.values())
     lanes: list[float] = []
-    for n, (device, series) in enumerate(by_device.items()):
-        colour = palette[device]
+    for n, (name, series) in enumerate(by_series.items()):
+        colour = palette[name]
         times_s, values = thinned(series, end_s)
         if len(times_s):
             # A sample between two gaps has no line, so it needs a dot.
             is_break = np.isnan(np.pad(values, 1, constant_values=np.nan))
-            (lines[device],) = axes.plot(
-                times_s, values, color=colour, linewidth=width, linestyle=palette.pattern(device).linestyle,
-                marker=".", markersize=3 * width, markevery=is_break[:-2] & is_break[2:], label=device,
+            (lines[name],) = axes.plot(
+                times_s, values, color=colour, linewidth=width, linestyle=palette.pattern(name).linestyle,
+                marker=".", markersize=3 * width, markevery=is_break[:-2] & is_break[2:], label=name,
             )  # fmt: skip
         marks_s = series.times_s[np.isnan(series.values)]
         _, firsts = np.unique(_columns(marks_s, end_s), return_index=True)
-        # Each device has a lane. Together they fill the chart, or its lowest tenth if there are values too.
-        lane = (0.1 if has_values else 1.0) / len(by_device)
-        lanes.append(lane * (len(by_device) - n - 0.5))
+        # Each series has a lane. Together they fill the chart, or its lowest tenth if there are values too.
+        lane = (0.1 if has_values else 1.0) / len(by_series)
+        lanes.append(lane * (len(by_series) - n - 0.5))
         bottom, top = lanes[-1] - 0.3 * lane, lanes[-1] + 0.3 * lane
         xs = np.repeat(marks_s[firsts], 3)
         ys = np.tile([bottom, top, np.nan], len(firsts))
@@ -169,11 +198,11 @@ def _draw(
         axes.yaxis.set_major_formatter(lambda value, _: f"{value:,.10g}")
         axes.grid(axis="y", color=GRID, linewidth=0.5 * width)
         return lines
-    names: Sequence[str] = list(by_device) if len(by_device) <= _LANES_NAMED_MAX else ()
+    names: Sequence[str] = list(by_series) if len(by_series) <= _LANES_NAMED_MAX else ()
     axes.set_ylim(0, 1)
     axes.set_yticks(lanes[: len(names)], names, parse_math=False)
     axes.grid(visible=False)
-    if not any(len(series.times_s) for series in by_device.values()):
+    if not any(len(series.times_s) for series in by_series.values()):
         axes.text(
             0.5, 0.5, "no line matched", ha="center", color=MUTED, size=TEXT_PT, transform=axes.transAxes
         )

@@ -93,7 +93,7 @@ def render(
         playback=playback,
         programs=programs,
         fabric=fabric_label(everything),
-        answer=without_sensors.answer_to(shown),
+        answer=without_sensors.answer_to(shown, figure),
         diagnostics=diagnostics_of(shown, warnings),
         cards=cards_of_runs(shown),
         cards_max=_CARDS_MAX,

@@ -23,14 +23,13 @@ def program_lines(runs: Sequence[ShownRun], *, show_all: bool) -> Iterator[Text]
     is_plain = are_plain([run.row for run in runs])
     if is_plain:
         yield from wrapped(" · ".join([runs[0].manifest.heading, *plain_facts(runs)]))
+        invalid = [run for run in runs if run.row.invalid]
+        problems = [f"INVALID: {run.manifest.validity_reason}" for run in invalid[:1]]
+        for text in [*problems, *unmet_expectations([run.summary for run in runs])]:
+            yield from wrapped(text, style="bold red")
     for grid in grids(runs, None if show_all else ROWS_MAX):
         rows = [[labels.in_text(label), *cells] for label, *cells in grid.rows]
         lines = laid_out([[heading] for heading in grid.headings], rows)
         if max(line.cell_len for line in lines) > WIDTH:
             lines = laid_out([heading.split(maxsplit=1) for heading in grid.headings], rows)
         yield from [Text(), *lines, *map(Text, grid.notes)]
-    if is_plain:
-        invalid = [run for run in runs if run.row.invalid]
-        problems = [f"INVALID: {run.manifest.validity_reason}" for run in invalid[:1]]
-        for text in [*problems, *unmet_expectations([run.summary for run in runs])]:
-            yield from wrapped(text, style="bold red")

@@ -101,7 +101,7 @@ class _Content:
         self._title = _title(runs, contenders)
         self._footer = footer(runs, folder, folded=True)
         labels = labels_of(runs)
-        self._sentences = _wrapped_answer(answer(rows), labels)
+        self._sentences = _wrapped_answer(answer(rows, figure), labels)
         self._names = headings(contenders)
         most_victims = max(row.k for row in rows)
         hardest_hit = [run.summary for run in runs if run.row.k == most_victims]
@@ -188,9 +188,9 @@ class _Content:
         return True
 
 
-def answer_lines(runs: Sequence[ShownRun]) -> list[Text]:
+def answer_lines(runs: Sequence[ShownRun], figure: str | None = None) -> list[Text]:
     """The whole answer, wrapped."""
-    sentences = _wrapped_answer(answer_to(runs), labels_of(runs))
+    sentences = _wrapped_answer(answer_to(runs, figure), labels_of(runs))
     return [line for sentence in sentences for line in sentence]
 
 

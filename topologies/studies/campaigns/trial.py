@@ -21,8 +21,9 @@ from topologies.planning.experiment import Experiment
 from topologies.planning.plan import build_plan
 from topologies.planning.site import ground_of
 from topologies.protocols.guard import ProtocolFailed
+from topologies.ranking.contenders import Interruption
 from topologies.reporting.grouping import is_too_short_for_traffic
-from topologies.reporting.shown_runs import failed_programs, has_private_radios, lost_sources
+from topologies.reporting.shown_runs import failed_programs, has_private_radios, interruption, lost_sources
 from topologies.running.fabrics import choose_fabric
 from topologies.running.first_dilation import has_fixed_factor
 from topologies.running.runner import record_run
@@ -97,6 +98,8 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     private_links: bool = False
     lost_sources: str = ""
     failed_programs: tuple[str, ...] = ()
+    ended_programs: tuple[str, ...] = ()
+    interruption: Interruption | None = None
     revision: int = 0
     """The summary revision of the release that made the run. Releases up to 0.6.0 did not record it."""
     model: int = 0
@@ -170,6 +173,8 @@ def _attempt(
                 private_links=has_private_radios(experiment.topology.diagnostics),
                 lost_sources=lost_sources(summary),
                 failed_programs=failed_programs(summary),
+                ended_programs=summary.health.ended_programs,
+                interruption=interruption(summary),
             )
             is_worth_repeating = trace.manifest.verdict.may_be_valid_if_repeated
         except (InputError, OSError, MemoryError):

@@ -38,11 +38,13 @@ class Finding(NamedTuple):
     traceback: str
 
 
-def answer(campaign: CampaignFolder) -> list[str]:
+def answer(campaign: CampaignFolder, figure: str | None = None) -> list[str]:
     """State the campaign's answer: the winner or the common bottleneck, the verdicts, and then details."""
     failing = _failing(campaign)
     runs = ranked_runs(campaign)
-    first, *details = answer_to(runs) if runs else ["There is no answer: every run ended in an error."]
+    first, *details = (
+        answer_to(runs, figure) if runs else ["There is no answer: every run ended in an error."]
+    )
     errors = campaign.counts["error"]
     if failing:
         ended = f"{counted(failing.total(), 'run')} of {' and '.join(failing)} ended in an error"
@@ -241,6 +243,8 @@ def _run_row(campaign: CampaignFolder, outcome: Outcome) -> RunRow:
             lost_sources=outcome.lost_sources,
             plain=campaign.grid.points[0].spec.is_plain,
             failed_programs=outcome.failed_programs,
+            ended_programs=outcome.ended_programs,
+            interruption=outcome.interruption,
         ),
         exact=has_all_seeds and campaign.is_exact(outcome.number),
     )

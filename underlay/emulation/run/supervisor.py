@@ -520,7 +520,7 @@ class Supervisor:
             return
         if event.cause in ("disk-failed", "disk-worn-out"):
             self._notify(f"{machine.name}: {sentence}")
-        else:
+        elif event.program == NODES or self._plan.duration_s == inf:  # A summary reports a program's exit.
             self.warn(machine, sentence)
         self._failures.process_died(machine, event)
 
