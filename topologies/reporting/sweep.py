@@ -57,7 +57,7 @@ def chosen_figure(
     ]
     column = figures.named(name)
     if column is None or column.name not in numeric:
-        traffic = [key for key in numeric if figures.COLUMNS[key].path.startswith("traffic.")]
+        traffic = ["bytes_on_air", "queue_dropped"]
         raise unknown(
             "figure", name, [*own_columns, *(traffic if plain else [*also_known, *numeric])], "--figure"
         )
