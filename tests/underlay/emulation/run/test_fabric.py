@@ -275,7 +275,7 @@ def test_a_program_that_ends_by_itself_is_reported_with_its_last_lines(folder: P
         (ended,) = live.wait(event="process-ended", device="a")
 
     assert (ended["program"], ended["status"], ended["last_lines"]) == ("dying", 7, ["I cannot go on"])
-    assert "I cannot go on" in (folder / "verdict.json").read_text()
+    assert "dying" not in (folder / "verdict.json").read_text(), "it is no limit of the emulator"
 
 
 def test_a_program_that_does_not_exist_is_wrong_input(folder: Path) -> None:
