@@ -45,6 +45,10 @@ def remedies(manifests: Sequence[Manifest]) -> list[Remedy]:
         words = ["birdhouse", "run", "spec.toml"]
         place = ", in the run's folder"
     command = shlex.join([*late[0].launcher, *_without_replaced_options(words[1:])])
+    is_plain = not late[0].sink
+    if is_plain or late[0].sample_sources:
+        # The simulation runs no programs, and dilation would change the times that they print.
+        return [Remedy(f"for a valid run on a less busy machine{place}", command)]
     factor = max(run.dilation_needed or run.dilation for run in runs)
     time = seconds(round(sum(SETUP_S + factor * run.duration_s for run in runs)))
     machine = "" if all(run.dilation_needed for run in late) else " on a less busy machine"

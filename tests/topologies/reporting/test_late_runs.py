@@ -10,9 +10,11 @@ from topologies.manifest import EmulationValidity
 from topologies.ranking.contenders import Facts, RunRow
 from topologies.reporting.answer.decision import winner
 from topologies.reporting.answer.sentences import answer
+from topologies.reporting.late_runs import remedies
 from topologies.reporting.shown_runs import shown_runs
 from topologies.reporting.terminal.screen import screen
 from topologies.running.runner import write_page
+from topologies.samples import SampleSource
 from topologies.studies.campaigns.trial import Outcome
 from underlay.diagnostics import grouped
 
@@ -130,3 +132,16 @@ def test_the_throughput_of_a_late_run_is_marked(figure, late_s):
     values = {"scheduled": 100, "scheduled_ratio": 1.0, "deadline_s": 5.0, "tolerated_lateness_s": late_s}
     text = " ".join(answer([RunRow("star", {}, 1, 1.0, values | {figure: 467.0})]))
     assert ("The throughput is unreliable" in text) == bool(late_s)
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [
+        {"sink": ""},
+        {"sample_sources": (SampleSource("rtt_ms", "cam1", "ping", "(.*)", "logs/cam1-ping.log"),)},
+    ],
+    ids=["plain", "figures"],
+)
+def test_a_late_run_of_programs_is_neither_simulated_nor_dilated(fields):
+    late_run = manifest(verdict=late(None), command="birdhouse run a.toml", dilation_needed=4.0, **fields)
+    assert [remedy.command for remedy in remedies([late_run])] == ["birdhouse run a.toml"]
