@@ -277,6 +277,11 @@ class Manifest(msgspec.Struct, frozen=True):
     """The names of the spec's programs, and whether each has `ready`."""
 
     @property
+    def is_plain(self) -> bool:
+        """Whether the network has only the user's own hosts and programs, and therefore no sink."""
+        return not self.sink
+
+    @property
     def own_figures(self) -> tuple[str, ...]:
         """The names of the programs' figures."""
         return tuple(dict.fromkeys(source.figure for source in self.sample_sources))

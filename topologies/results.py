@@ -284,10 +284,11 @@ class Comparison(Displayed):
         The name of a program's figure, such as `rtt_ms`, draws its samples over time for the first seed.
         """
         from topologies.reporting.charts import samples  # imports matplotlib
+        from topologies.reporting.program_tables import first_runs
 
         shown = self._shown()
         if figure and any(figure in run.manifest.own_figures for run in shown):
-            runs = samples.first_runs(shown)
+            runs = first_runs(shown)
             draw = partial(samples.samples_figure, list(runs.values()), samples.swept_samples(runs, figure))
             return _plotted(draw, path, "samples")
         return plot_sweep([run.row for run in shown], self.folder, path, figure)

@@ -50,7 +50,7 @@ def why(folder: Path, subject: str | None = None, *, test: bool = False, trust: 
     """Explain a run, or only `subject`: a device or an observation's id. Raises InputError."""
     analysis = DeliveryAnalysis(TraceData.of(folder))
     manifest = analysis.trace.manifest
-    if not manifest.sink:
+    if manifest.is_plain:
         problem = "a plain network has no readings whose delivery could be explained"
         raise InputError(
             problem, file=folder, hint="`birdhouse report` shows what each fault did to the figures"

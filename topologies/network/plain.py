@@ -35,7 +35,7 @@ from underlay.network import Link, Network
 
 _DRAWING_RADIUS = 0.42
 _SCRIPT_QUEUE_BYTES = 1000 * 1500
-"""Without `max_queue_size`, Mininet leaves the queue at Linux's 1000 packets (netem's limit, `txqueuelen`)."""
+"""Without `max_queue_size`, Mininet keeps Linux's queue of 1000 packets (netem's limit, `txqueuelen`)."""
 
 
 class PlainNetwork(NamedTuple):

@@ -14,6 +14,9 @@ CAUTION = (
     "Do not trust a late run's latencies. Its delays can also cause timeouts, which add traffic and lower "
     "the on-time rate."
 )
+_PLAIN_CAUTION = (
+    "A late run's times are too long, and its rates too low. Fast links over several hops can cause that."
+)
 _REPLACED_OPTIONS = ("--fabric", "--dilation", "--out")
 
 
@@ -24,9 +27,12 @@ class Remedy(NamedTuple):
 
 def caution(manifests: Sequence[Manifest]) -> str:
     """What not to trust. Empty if all late runs count, because the answer then says that itself."""
-    if any(manifest.verdict.machine_was_late and manifest.is_unreliable for manifest in manifests):
-        return CAUTION
-    return ""
+    late = [
+        manifest for manifest in manifests if manifest.verdict.machine_was_late and manifest.is_unreliable
+    ]
+    if not late:
+        return ""
+    return _PLAIN_CAUTION if late[0].is_plain else CAUTION
 
 
 def remedies(manifests: Sequence[Manifest]) -> list[Remedy]:
@@ -45,10 +51,9 @@ def remedies(manifests: Sequence[Manifest]) -> list[Remedy]:
         words = ["birdhouse", "run", "spec.toml"]
         place = ", in the run's folder"
     command = shlex.join([*late[0].launcher, *_without_replaced_options(words[1:])])
-    is_plain = not late[0].sink
-    if is_plain or late[0].sample_sources:
+    if late[0].is_plain or late[0].sample_sources:
         # The simulation runs no programs, and dilation would change the times that they print.
-        return [Remedy(f"for a valid run on a less busy machine{place}", command)]
+        return [Remedy(f"to repeat it on a less busy machine, or with slower links{place}", command)]
     factor = max(run.dilation_needed or run.dilation for run in runs)
     time = seconds(round(sum(SETUP_S + factor * run.duration_s for run in runs)))
     machine = "" if all(run.dilation_needed for run in late) else " on a less busy machine"

@@ -29,6 +29,12 @@ class Grid(NamedTuple):
     notes: Sequence[str] = ()
 
 
+def first_runs(shown: Sequence[ShownRun]) -> dict[str, ShownRun]:
+    """The first run at each point of a sweep, by the point's name."""
+    field = points([run.row for run in shown])
+    return {point.name: next(run for run in shown if run.row is point.runs[0]) for point in field}
+
+
 def grids(runs: Sequence[ShownRun], rows_max: int | None = None) -> list[Grid]:
     """The tables that have rows. Beyond `rows_max`, single devices and the shorter gaps are left out."""
     gaps_max = _GAPS_MAX if rows_max and len(runs) > 1 else rows_max

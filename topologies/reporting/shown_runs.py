@@ -99,7 +99,7 @@ def shown_runs(folders: Sequence[Path], names: Sequence[str] = ()) -> list[Shown
             summary, RunSchedule.read(folder), power_is_stated=run_states_power(folder, manifest)
         )
         facts = _with_faults(facts, manifest, summary, killed)
-        if not manifest.sink:
+        if manifest.is_plain:
             facts = facts._replace(plain=True)
             if name == manifest.architecture:  # A plain network has no architecture to be named after.
                 name = manifest.heading

@@ -215,7 +215,9 @@ def _describe_run(
         larger = larger_factor(experiment.spec, plan, outcome.factor, outcome.needed_factor)
         if larger and larger >= outcome.factor * outcome.validity.step_min:
             fields["dilation_needed"] = larger
-        if experiment.spec.fabric.dilation == "auto" and has_own_clocks(plan):
+        # Dilation is no remedy for programs that measure: it scales the times that they print.
+        spec = experiment.spec
+        if spec.fabric.dilation == "auto" and has_own_clocks(plan) and not spec.own_figures:
             diagnostics.append(_REAL_TIME)
     if outcome.factor > 1 and experiment.architecture == "star":
         diagnostics.append(

@@ -83,7 +83,8 @@ def test_crashes_the_device_that_printed_last_and_then_the_next(tmp_path):
         shell("b", second, ready={"log": "leader"}),
         shell(
             "c",
-            "sleep 0.5; until ping -c1 -W1 b; do :; done; while ping -c1 -W1 b; do sleep 0.1; done; yes leader",
+            "sleep 0.5; until ping -c1 -W1 b; do :; done; "
+            "while ping -c1 -W1 b; do sleep 0.1; done; yes leader",
         ),
     ]
     spec = {

@@ -4,10 +4,12 @@ import re
 
 import numpy as np
 import pytest
+from msgspec.structs import replace
 
 import birdhouse
 from birdhouse.cli.experiments.outcome import print_run
 from tests.topologies.metrics.printed_runs import pings, printed_run
+from topologies.manifest import EmulationValidity
 from topologies.metrics.program_figures import Series
 from topologies.ranking.contenders import Facts, RunRow
 from topologies.reporting import write
@@ -179,6 +181,24 @@ def test_seeds_give_a_mean_and_its_interval(tmp_path):
 def test_a_sweep_gives_the_change_and_no_winner(medians, change):
     start = "As link queue goes from 10 ms to 100 ms, the median of rtt_ms goes from"
     assert answer(swept(medians)) == [f"{start} {change}."]
+
+
+def test_settings_without_an_order_get_their_extremes():
+    rows = [
+        run._replace(settings={"tcp": name})
+        for name, run in zip(("reno", "cubic", "bbr"), swept({1: [5, 9, 7]}), strict=True)
+    ]
+    assert answer(rows) == ["Among 3 settings, the median of rtt_ms ranges from 5 (reno) to 9 (cubic)."]
+
+
+def test_the_chart_of_an_invalid_run_says_so(tmp_path):
+    run = printed_run(tmp_path, {"cam1": pings(ALWAYS)})
+    assert not run.plot().texts
+    replace(run.manifest, verdict=EmulationValidity("invalid", "the ether was late", late=True)).write(
+        tmp_path
+    )
+    (title,) = birdhouse.load(tmp_path).plot().texts
+    assert title.get_text().startswith("INVALID")
 
 
 def test_invalid_runs_stay_out_of_the_means():

@@ -118,7 +118,7 @@ def bypass_clause(who_forwarded: str, where: str = "") -> str:
 def fault_costs(analysis: DeliveryAnalysis, use: StoreUse) -> tuple[FaultCost, ...]:
     """An account for each table, in the order of the spec. Other faults follow, with one for each kind."""
     trace = analysis.trace
-    if not trace.manifest.sink:  # A plain network has no deliveries that a fault could cost.
+    if trace.manifest.is_plain:  # A plain network has no deliveries that a fault could cost.
         return ()
     groups: dict[tuple[str, str], list[BegunFault]] = {
         (table, planned.kind): [] for table, planned in trace.schedule.spec_faults.items()

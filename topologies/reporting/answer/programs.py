@@ -10,6 +10,7 @@ from topologies.ranking.contenders import Contender, Criterion, RunRow, compared
 from topologies.reporting.answer.phrases import listed, naming_in_words, sentence
 from topologies.reporting.answer.sweep import values_of
 from topologies.reporting.swept_keys import key_words, value_words
+from topologies.reporting.swept_values import are_numbers
 from underlay.wording import counted
 
 _HEADLINE_FIGURES = 3
@@ -158,15 +159,22 @@ def _invalid(rows: Sequence[RunRow], field: Sequence[Contender]) -> Iterator[str
         yield sentence(f"the figures leave out {counted(invalid, 'INVALID run')}")
 
 
+def _trend_key(field: Sequence[Contender]) -> str | None:
+    """The swept key, if there is only one and its values are numbers. Other points have no order."""
+    runs = runs_of(field)
+    keys = swept_keys(runs)
+    return keys[0] if len(keys) == 1 and are_numbers(values_of(runs, keys[0])) else None
+
+
 def _range(field: Sequence[Contender]) -> str:
-    """The start of a sentence on the change from the first to the last point. Empty for a single point."""
+    """The start of a sentence on how the points differ. Empty for a single point."""
     if len(field) == 1:
         return ""
-    match swept_keys(runs_of(field)):
-        case [key]:
-            first, last = (value_words(key, point.runs[0].settings[key]) for point in (field[0], field[-1]))
-            return f"As {key_words(key)} goes from {first} to {last}, "
-    return f"From {field[0].name} to {field[-1].name}: "
+    key = _trend_key(field)
+    if key is None:
+        return f"Among {len(field)} settings, "
+    first, last = (value_words(key, point.runs[0].settings[key]) for point in (field[0], field[-1]))
+    return f"As {key_words(key)} goes from {first} to {last}, "
 
 
 def _result(field: Sequence[Contender], figure: str) -> Iterator[str]:
@@ -190,9 +198,14 @@ def _result(field: Sequence[Contender], figure: str) -> Iterator[str]:
 
 
 def _change(field: Sequence[Contender], figure: Criterion) -> str:
-    """The first and the last value, and any between them that lies clearly outside their range."""
-    text = f"goes from {_text(field[0], figure)} to {_text(field[-1], figure)}"
+    """The first and the last value of a trend, and any that lies clearly outside them. Else the extremes."""
     means = {point.name: mean for point in field if (mean := point.mean(figure)) is not None}
+    if _trend_key(field) is None:
+        if not means:
+            return "has no value"
+        low, high = (extreme(means, key=lambda name: means[name]) for extreme in (min, max))
+        return f"ranges from {figure.format(means[low])} ({low}) to {figure.format(means[high])} ({high})"
+    text = f"goes from {_text(field[0], figure)} to {_text(field[-1], figure)}"
     ends = [means[point.name] for point in (field[0], field[-1]) if point.name in means]
     for extreme in (max, min) if ends else ():
         name = extreme(means, key=lambda name: means[name])

@@ -16,7 +16,6 @@ from msgspec.structs import replace
 from topologies.figures import STATISTICS
 from topologies.metrics.program_figures import INTERRUPTION_FACTOR, Series, by_name, series_of
 from topologies.metrics.records.trace_data import TraceData
-from topologies.reporting.answer.programs import points
 from topologies.reporting.charts import time_charts
 from topologies.reporting.charts.canvas import abridged
 from topologies.reporting.charts.distributions import Floats
@@ -39,18 +38,13 @@ _PANEL_INCHES = 1.5
 _LABELS_PX = 500
 """The width of a printed panel, on the scale of the letters that `outage_labels` assumes."""
 _FAULT = "#b3261e"
+_INVALID = "INVALID run: these samples may describe the machine, and not the network"
 
 
 def samples_of(run: ShownRun) -> Samples:
     """Raises InputError."""
     found = series_of(TraceData.of(run.folder)) if run.manifest.sample_sources else {}
     return {figure: by_name(by_source) for figure, by_source in found.items()}
-
-
-def first_runs(shown: Sequence[ShownRun]) -> dict[str, ShownRun]:
-    """The first run at each point of a sweep, by the point's name."""
-    field = points([run.row for run in shown])
-    return {point.name: next(run for run in shown if run.row is point.runs[0]) for point in field}
 
 
 def swept_samples(runs: Mapping[str, ShownRun], figure: str) -> Samples:
@@ -137,6 +131,8 @@ def samples_figure(
     labels_inches = 1.2 * TEXT_PT / 72 * max((label.line + 1 for label in labels), default=0)
     legend_inches = add_legend(figure, keys, PAGE_INCHES)
     figure.set_size_inches(PAGE_INCHES, 0.4 + len(panels) * _PANEL_INCHES + labels_inches + legend_inches)
+    if any(run.manifest.is_unreliable for run in runs):
+        figure.suptitle(_INVALID, color=_FAULT, fontsize=TEXT_PT)
     figure.align_ylabels()
     add_fallback_fonts(figure)
     return figure

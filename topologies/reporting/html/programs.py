@@ -7,7 +7,7 @@ from typing import Any
 
 from topologies.reporting.charts import samples
 from topologies.reporting.charts.palette import Palette
-from topologies.reporting.program_tables import grids
+from topologies.reporting.program_tables import first_runs, grids
 from topologies.reporting.shown_runs import ShownRun
 
 _RUNS_MAX = 8
@@ -15,7 +15,7 @@ _RUNS_MAX = 8
 
 def programs_section(shown: Sequence[ShownRun]) -> dict[str, Any]:
     """The charts show the first run at each point of a sweep. Of many points, only the ends are drawn."""
-    field = list(samples.first_runs(shown).items())
+    field = list(first_runs(shown).items())
     drawn = field if len(field) <= _RUNS_MAX else [field[0], field[-1]]
     by_point = {point: samples.samples_of(run) for point, run in drawn}
     palette = Palette(name for found in by_point.values() for series in found.values() for name in series)

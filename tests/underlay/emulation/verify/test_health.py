@@ -84,7 +84,12 @@ def test_a_stall_of_all_links_during_probing(monkeypatch):
     ]
     received_s = [{(n, stream.targets[0]): at_s for n, at_s in enumerate(arrivals_s)} for stream in streams]
     monkeypatch.setattr(verification, "probe", lambda *_: Observations([due_s] * 6, received_s, 0.0, 0))
-    ether = SimpleNamespace(use_probe_specs=lambda _: None, log_probes=lambda: None, probe_log=lambda: log)
+    ether = SimpleNamespace(
+        use_probe_specs=lambda _: None,
+        log_probes=lambda: None,
+        probe_log=lambda: log,
+        end_probing=lambda: None,
+    )
     before = verification.verify_links(ether, network, [])
     assert {check.status for check in before.directions} == {"ok"}
     assert outcome(before) == LATE
