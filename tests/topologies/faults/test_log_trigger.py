@@ -62,9 +62,9 @@ def test_it_fires_for(story, victims):
         ({"network": PLAIN, "fault": [CRASH | {"when": {"backlog": 1}}]}, "when.backlog: does not apply"),
     ],
 )
-def test_refuses_a_condition_that_cannot_be_met(spec, error, tmp_path):
+def test_refuses_a_condition_that_cannot_be_met(spec, error):
     with pytest.raises(InputError, match=error):
-        birdhouse.run(spec, out=tmp_path / "run")
+        birdhouse.check(spec)
 
 
 @pytest.mark.slow

@@ -7,6 +7,8 @@ import pytest
 
 import birdhouse
 from tests.topologies.running.live_links import check_multicast
+from topologies.manifest import EmulationValidity
+from topologies.running import runner
 from topologies.studies.campaigns.probing import PROBES_MAX
 from topologies.studies.campaigns.wording import cell_rows
 from underlay.hosting.logs import first_and_last_lines
@@ -82,8 +84,18 @@ def test_the_output_of_a_failed_start_keeps_both_ends(tmp_path, count):
     assert list(first_and_last_lines(log, len("earlier\n"))) == lines
 
 
+@pytest.fixture
+def never_late(monkeypatch):
+    """A campaign leaves out late runs. What `echo` prints does not depend on the machine's timing."""
+    from underlay.emulation.run.supervisor import Supervisor  # needs Linux
+
+    monkeypatch.setattr(Supervisor, "_give_up_if_wanted", lambda *_, **__: None)
+    monkeypatch.setattr(runner, "_validity", lambda *_: EmulationValidity("valid", ""))
+
+
 @pytest.mark.emulation
 @pytest.mark.patient
+@pytest.mark.usefixtures("never_late")
 def test_a_campaign_judges_a_sweep_by_the_programs_figures(tmp_path):
     program = {
         "name": "app",
@@ -119,6 +131,7 @@ RANDOM_CUTS = [{"kind": "link-down", "between": ["a", "b"], "mtbf_s": 0.1, "mttr
 
 @pytest.mark.emulation
 @pytest.mark.patient
+@pytest.mark.usefixtures("never_late")
 @pytest.mark.parametrize(("faults", "candidates"), [({"fault": CUTS}, 0), ({"random_fault": RANDOM_CUTS}, 1)])
 def test_a_campaign_shrinks_only_random_faults_and_shows_it(tmp_path, monkeypatch, faults, candidates):
     monkeypatch.setitem(PROBES_MAX, "mininet", 1)
