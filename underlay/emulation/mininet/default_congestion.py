@@ -25,13 +25,18 @@ from underlay.kernel.reactor import Reactor
 
 _SYSCTL = "ipv4/tcp_congestion_control"
 _SYSCTL_FILE = Path("/proc/sys/net", _SYSCTL)
+_PINNED = (
+    "this machine keeps your programs on CUBIC, unless they choose after connecting; "
+    "add cubic to its net.ipv4.tcp_allowed_congestion_control"
+)
 _SO_NETNS_COOKIE = 71
 _TYPE_CGROUP_SOCK, _HOOK_SOCK_CREATE = 9, 2
 _MAP_LOOKUP, _SETSOCKOPT, _GETSOCKOPT, _GET_NETNS_COOKIE = 1, 49, 57, 122
 
 
-def allow_choice(hosts: Sequence[Any], groups: RunGroups, reactor: Reactor) -> bool:
-    """Call this before the hosts get routes. If the machine forbids both ways, the routes keep CUBIC.
+def allow_choice(hosts: Sequence[Any], groups: RunGroups, reactor: Reactor, findings: list[str]) -> bool:
+    """Call this before the hosts get routes. If the machine forbids both ways, the routes keep CUBIC, and
+    `findings` says so.
 
     Returns whether the default applies only to the processes in the run's control group.
     """
@@ -45,6 +50,7 @@ def allow_choice(hosts: Sequence[Any], groups: RunGroups, reactor: Reactor) -> b
         try:
             _switch_new_sockets(hosts, groups, reactor)
         except OSError:
+            findings.append(_PINNED)
             return False
         needs_group = True
     for host in hosts:

@@ -208,7 +208,9 @@ class Supervisor:
             media = best_media(graph)
             table = route_table(network, routes, with_choices(media, self._routing.media))
             patient = TcpTuning(graph, self._plan.tcp).patient_handshakes
-            self._exec_needs_group = allow_choice(self._hosts_for_users(network), self._groups, self._reactor)
+            self._exec_needs_group = allow_choice(
+                self._hosts_for_users(network), self._groups, self._reactor, self._findings
+            )
             configure_unnumbered(
                 network,
                 self._addresses,

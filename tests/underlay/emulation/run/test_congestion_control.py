@@ -72,3 +72,17 @@ def test_nodes_keep_cubic_beside_a_program_that_sets_the_sysctl(tmp_path):
     sockets = (run.folder / "logs/cam1-p.log").read_text()
     assert "cubic" in sockets
     assert "reno" not in sockets
+
+
+def test_a_run_says_if_the_machine_allows_no_choice(tmp_path, monkeypatch):
+    from underlay.emulation.mininet import default_congestion  # needs Linux
+
+    def refuse(*_):
+        raise PermissionError
+
+    monkeypatch.setattr(default_congestion, "CUBIC", "forbidden")
+    monkeypatch.setattr(default_congestion, "_switch_new_sockets", refuse)
+    program = {"name": "p", "devices": "a", "argv": ["sleep", "9"]}
+    spec = {"duration_s": 1, "network": {"shape": "plain", "hosts": ["a", "b"]}, "program": [program]}
+    run = birdhouse.run(spec, out=tmp_path / "run", report=False)
+    assert any("keeps your programs on CUBIC" in each.message for each in run.diagnostics)
