@@ -14,6 +14,7 @@ The charts:
 
 What they share:
 
+- Time lines with a lane for each host or worker: `lanes`
 - Colours and line styles: `palette`
 - How do equal values stay visible? `overlaps`
 - Text on axes, above faults and beside points: `ticks`, `outage_labels` and `point_labels`

@@ -14,13 +14,22 @@ MUTED = "#7a7b7c"
 GRID = "#dadbdc"
 PAPER = "#fafbfc"
 ALERT = "#e0e1e2"
+RED = "#c0262d"
+"""The light value of `--alert`, for charts that are also saved as images."""
 
 SERIES_COLOURS = ("#e75d00", "#1f4fff", "#004e43", "#966480", "#2299be", "#840600", "#56006e", "#8d8975")
 """The light values of `--series-1` and so on, for charts that are also saved as images."""
 COLOURS = len(SERIES_COLOURS)
 """Colour-blind readers could hardly tell more apart."""
 
-_VARIABLES = {INK: "--ink", MUTED: "--muted", GRID: "--rule", PAPER: "--paper", ALERT: "--alert"}
+_VARIABLES = {
+    INK: "--ink",
+    MUTED: "--muted",
+    GRID: "--rule",
+    PAPER: "--paper",
+    ALERT: "--alert",
+    RED: "--alert",
+}
 _VARIABLES |= {colour: f"--series-{n}" for n, colour in enumerate(SERIES_COLOURS, 1)}
 
 
