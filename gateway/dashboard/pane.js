@@ -7,6 +7,7 @@
 // A frame is the state of one architecture:
 //   {name, onTime, decided, piles: {source: [waiting, late, lost]}, flows: [[sender, addressee or "*", rate]]}.
 //   It may also have marks and faulty ({device: word}), cut ([[a, b]]), asleep, positions, note and why.
+//   `unstored` is {sink: [waiting, late, lost]}: the readings that have arrived there, but that the store lacks.
 // Without devices, a pane has no map.
 
 import { CURVED_LINKS_MAX, pathAround } from "./link-paths.js";
@@ -50,7 +51,7 @@ export class Panes {
     const width = this.#panes[0].element.clientWidth;
     if (this.#layout?.site !== site || this.#layout.width !== width) this.#layout = new PaneLayout(site, width);
     const largest = (values) => values.reduce((a, b) => Math.max(a, b), 0);
-    const pileMax = site.pileMax ?? largest(frames.flatMap((frame) => Object.values(frame.piles).map(sumOf)));
+    const pileMax = site.pileMax ?? largest(frames.flatMap((frame) => Object.values(pilesOf(frame)).map(sumOf)));
     const scale = {
       perSquare: Math.max(1, Math.ceil(pileMax / PILE_SQUARES)),
       rateMax: site.rateMax ?? largest(frames.flatMap((frame) => frame.flows.map(([, , rate]) => rate))),
@@ -64,8 +65,9 @@ export class Panes {
     const some = (test) => frames.some(test);
     const entries = [
       ["waiting", "not yet arrived, drawn where it was taken", true],
+      ["unstored", "at the sink: not yet stored", site.hasUnstored || some((frame) => sumOf(totalsOf(frame.unstored)))],
       ["late", "past its deadline", true],
-      ["lost", "never arrives", site.hasLosses || some((frame) => Object.values(frame.piles).some((pile) => pile[2]))],
+      ["lost", "never arrives", site.hasLosses || some((frame) => totalsOf(pilesOf(frame))[2])],
       ["unit", `a square is ${perSquare > 1 ? `up to ${countOf(perSquare, site)}` : `one ${site.noun ?? "reading"}`}`, true],
       ["flow", "traffic with readings, wider if more", true],
       ["broadcast", "broadcast with readings", some((frame) => frame.flows.some(([, to]) => to === "*"))],
@@ -202,22 +204,26 @@ class Pane {
 
   #showText(frame) {
     const { name, rate, note, count, why } = this.#parts;
-    const piles = Object.values(frame.piles);
-    const [waiting, late, lost] = PILE_KINDS.map((_, n) => sumOf(piles.map((pile) => pile[n])));
+    const [waiting, late, lost] = totalsOf(frame.piles);
+    const [storing, storingLate, lostInStorage] = totalsOf(frame.unstored);
     const counts = [
-      waiting + late ? `${(waiting + late).toLocaleString("en")} not yet arrived` : "Nothing waits",
-      late ? `${late.toLocaleString("en")} of them late` : "",
-      lost ? `${lost.toLocaleString("en")} never ${lost > 1 ? "arrive" : "arrives"}` : "",
-    ];
+      [waiting + late, "not yet arrived"],
+      [late, "of them late"],
+      [storing + storingLate, "not yet stored"],
+      [storingLate, "of them late"],
+      [lost, lost > 1 ? "never arrive" : "never arrives"],
+      [lostInStorage, "lost in storage"],
+    ].filter(([number]) => number).map(([number, words]) => `${number.toLocaleString("en")} ${words}`);
+    if (!(waiting + late + storing + storingLate)) counts.unshift("Nothing waits");
     name.textContent = name.title = frame.name;
     rate.textContent = frame.decided ? rateText(frame.onTime, frame.decided) : "–";
     note.textContent = note.title = frame.note ?? "";
-    count.textContent = counts.filter(Boolean).join(", ");
+    count.textContent = counts.join(", ");
     why.textContent = why.title = frame.why ?? "";
     this.#map.setAttribute("aria-label", `Readings and traffic with ${frame.name}`);
     Object.assign(this.element.dataset, { name: frame.name, onTime: frame.onTime, decided: frame.decided, waiting, late, lost });
-    this.element.classList.toggle("has-late", late > 0);
-    this.element.classList.toggle("has-lost", lost > 0);
+    this.element.classList.toggle("has-late", late + storingLate > 0);
+    this.element.classList.toggle("has-lost", lost + lostInStorage > 0);
   }
 
   /** `weight` runs from 0 to 1. */
@@ -241,11 +247,11 @@ class Pane {
   #showPiles(frame, places, perSquare) {
     const { radius, square } = this.#layout;
     const outlines = PILE_KINDS.map(() => []);
-    for (const [source, pile] of Object.entries(frame.piles)) {
+    for (const [source, pile] of Object.entries(pilesOf(frame))) {
       if (!places.has(source)) continue;
       const [x, y] = places.get(source);
       // The oldest lie at the bottom. Rounding up keeps a single reading visible.
-      const kinds = [2, 1, 0].flatMap((kind) => Array(Math.ceil(pile[kind] / perSquare)).fill(kind));
+      const kinds = [2, 1, 0].flatMap((kind) => Array(Math.ceil((pile[kind] ?? 0) / perSquare)).fill(kind));
       const left = x - (Math.min(kinds.length, PILE_COLUMNS) * square) / 2;
       kinds.forEach((kind, n) => {
         const corner = [left + (n % PILE_COLUMNS) * square + 1, y - radius - 2 - (Math.floor(n / PILE_COLUMNS) + 1) * square + 1];
@@ -274,8 +280,9 @@ class Pane {
         texts.set(name, [shortLabel(label || name), ...words].filter(Boolean).join(" "));
       }
     }
+    const piles = pilesOf(frame);
     const boxes = new Map([...places].map(([name, [x, y]]) =>
-      [name, { x, y, width: 2 * radius, height: 2 * radius, crowned: Object.hasOwn(frame.piles, name) }]));
+      [name, { x, y, width: 2 * radius, height: 2 * radius, crowned: Object.hasOwn(piles, name) }]));
     const sizes = new Map([...texts].map(([name, text]) =>
       [name, [(faulty.has(name) || marks.has(name) ? 0.7 : 0.58) * LABEL_PX * text.length, LABEL_PX]]));
     this.#layers.labels.replaceChildren(...[...placeLabels(sizes, boxes, links, width)].map(([name, { x, y }]) => {
@@ -317,6 +324,8 @@ function pointAlong(corners, share) {
 }
 
 const sumOf = (values) => values.reduce((a, b) => a + b, 0);
+const totalsOf = (piles = {}) => PILE_KINDS.map((_, n) => sumOf(Object.values(piles).map((pile) => pile[n] ?? 0)));
+const pilesOf = (frame) => ({ ...frame.piles, ...frame.unstored });
 const outlineOf = (corners) => `M${corners.map((corner) => corner.map((value) => value.toFixed(1))).join("L")}`;
 const crossAt = ([x, y], r) => `M${x - r} ${y - r}l${2 * r} ${2 * r}m0 ${-2 * r}l${-2 * r} ${2 * r}`;
 const shortLabel = (label) => (label.length > LABEL_LETTERS_MAX ? `${[...label].slice(0, LABEL_LETTERS_MAX - 1).join("")}…` : label);

@@ -318,8 +318,12 @@ def the_last_frame_of_the_playback_is_the_table(case, runs):
     assert (pane.on_time[-1], pane.decided[-1]) == (fates.on_time, fates.scheduled)
     waiting, late, lost = (sum(pile[kind][-1] for pile in pane.piles.values()) for kind in range(3))
     assert (waiting, late, lost) == (0, fates.under_way, fates.lost + fates.no_path + fates.never_made)
-    assert pane.why[-1].startswith("All were on time") == (fates.on_time == fates.scheduled)
-    assert min(count for pile in pane.piles.values() for counts in pile for count in counts) >= 0
+    assert pane.why[-1].startswith("All were on time") == (
+        fates.on_time == fates.scheduled and not run.summary.ledger.storage_reasons
+    )
+    ((_, unstored_late, lost_in_storage),) = pane.unstored.values()
+    assert unstored_late[-1] + lost_in_storage[-1] <= sum(r.count for r in run.summary.ledger.storage_reasons)
+    assert min(count for pile in pane.all_piles() for counts in pile for count in counts) >= 0
 
 
 def tuning_needs_no_state_that_sleep_destroys(case, runs):

@@ -54,7 +54,7 @@ def header_of(spec, folder):
 
 def charts_in(header):
     """Those below the playback."""
-    return re.findall(r'<svg[^>]*aria-label="(?!Playback of)([^"]*)"', header)
+    return re.findall(r'<svg[^>]*aria-label="([^"]*)"', header)
 
 
 @pytest.fixture(scope="module")

@@ -1,6 +1,5 @@
 """The playback shows what the trace has, at the time at which it happened."""
 
-import re
 import shutil
 from math import inf
 
@@ -32,6 +31,13 @@ LINE = {
     "network": {"shape": "line", "birdhouses": 3, "relays": 0},
     "links": {"radio": {"profile": "wifi-good"}},
     "sensor": [{"kind": "depth", "period_s": 2}],
+}
+
+
+DEPOT = LINE | {
+    "architectures": ["star"],
+    "storage": {"kind": "paxos", "hosts": 3},
+    "fault": [{"kind": "crash", "devices": ["store1", "store2"], "at_s": 40, "for_s": 40}],
 }
 
 
@@ -84,10 +90,34 @@ def test_it_opens_late_in_the_outage_and_says_why_only_once_that_has_begun(green
     star, caching, _ = data.panes
     assert END_S - 60 < data.times_s[data.opening] < END_S
     assert star.notes[data.opening] == "Now: shed outage"
-    missed = star.decided[-1] - star.on_time[-1]
-    assert star.why[data.opening] == f"{missed} miss the deadline: shed was down."
+    assert star.why[data.opening] == "Readings miss the deadline: shed was down."
     assert star.why[frame_at(data, START_S) - 1] == caching.why[-1] == "All were on time so far."
-    assert (star.notes[-1], star.why[-1]) == ("", f"{missed} missed the deadline: shed was down.")
+    assert (star.notes[-1], star.why[-1]) == ("", "Readings missed the deadline: shed was down.")
+
+
+@pytest.fixture(scope="module")
+def depot(tmp_path_factory):
+    return compare(DEPOT, tmp_path_factory.mktemp("depot") / "runs")
+
+
+def test_what_waits_for_the_store_piles_up_at_the_sink(depot):
+    data = section_of(depot).data
+    (run,), (pane,) = depot.runs, data.panes
+    first_s = {"generated": {}, "delivered": {}, "stored": {}}
+    for event in run.trace():
+        first_s.get(event["event"], {}).setdefault(event.get("id"), event["t"])
+    waits_s = [
+        (first_s["delivered"][id_], first_s["stored"][id_])
+        for id_, t_s in first_s["generated"].items()
+        if run.manifest.warmup_s <= t_s < run.manifest.stop_s
+    ]
+    waiting, late, lost = pane.unstored["sink"]
+    assert waiting == [sum(a <= t_s < min(a + 5, b) for a, b in waits_s) for t_s in data.times_s]
+    assert late == [sum(a + 5 <= t_s < b for a, b in waits_s) for t_s in data.times_s]
+    assert (max(late) > 45, any(lost)) == (True, False)
+    assert pane.why[frame_at(data, 39)] == "All were on time so far."
+    assert pane.why[frame_at(data, 70)].startswith("Readings are not stored in time: ")
+    assert pane.why[-1].startswith("Readings were not stored in time: ")
 
 
 def test_only_the_hops_that_carry_readings_have_traffic(greenhouse):
@@ -143,7 +173,7 @@ def test_beyond_its_limits_it_shows_less_and_says_so(greenhouse, monkeypatch):
     monkeypatch.setattr(playback, "MAPPED_DEVICES_MAX", 5)
     section = section_of(greenhouse)
     assert (section.data.devices, section.notes[-1]) == ([], "Maps are drawn for up to 5 devices.")
-    assert section.stills()[0].counts[1] > 50
+    assert section.data.panes[0].piles[""][1][section.data.opening] > 50
     monkeypatch.setattr(playback, "TRACE_BYTES_MAX", 1000)
     assert section_of(greenhouse).data is None
 
@@ -163,11 +193,8 @@ def page(greenhouse, tmp_path_factory):
     return path
 
 
-def test_without_scripts_it_has_a_still_picture(page):
-    text = re.sub(r"<script.*?</script>", "", page.read_text(), flags=re.DOTALL)
-    assert len(re.findall(r'aria-label="Playback of \w+"', text)) == 3
-    assert "miss the deadline: shed was down." in text
-    assert "<b>herbs" not in text
+def test_names_stay_text(page):
+    assert "<b>herbs" not in page.read_text()
 
 
 PANES = "[...document.querySelectorAll('.pane')].map((pane) => ({ ...pane.dataset, text: pane.innerText }))"

@@ -7,7 +7,7 @@ the runs of any release. The page holds a fixed number of *frames*, however long
 - When is each frame, and where is time stretched? `axis`
 - What waits at each frame, what is the rate so far, and why? `backlog`
 - Which hops carry readings? `traffic`
-- What is shown without scripts? `still`, and `strip` for the time line
+- What does the time line show? `strip`
 
 `playback.js` turns the data into frames for `gateway/dashboard/pane.js`, which draws them.
 """

@@ -13,11 +13,13 @@ them are open. A period that ends at infinity stays open, which makes the count 
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from math import inf
+from typing import NamedTuple
 
 import numpy as np
 
+from topologies.metrics.failures.losses import lost_observations
 from topologies.metrics.ledger.accounts import Miss
 from topologies.metrics.ledger.analysis import DeliveryAnalysis
 from topologies.metrics.ledger.causes import Finding
@@ -44,6 +46,19 @@ class Backlog:
             [miss.due_s for miss in self._misses], [*map(self._harm_ends_s, self._misses)], weights
         )
         """The misses that are in progress: from the due time until the pair arrives or its faults end."""
+        trace = analysis.trace
+        lost_s = lost_observations(trace) or {}
+        given_s = {id_: t_s for id_, t_s in analysis.stalls.given_s.items() if id_ in trace.counted.made}
+        self._given_s = np.array(list(given_s.values()))
+        self._left_s = np.array([min(trace.stored.get(id_, inf), lost_s.get(id_, inf)) for id_ in given_s])
+        # At the sink, the deadline runs from the arrival, and a loss counts from when it happened.
+        self._stored_late: list[Miss] = []
+        self._lost_in_storage: list[Miss] = []
+        for miss in analysis.storage_misses:
+            if miss.id in lost_s:
+                self._lost_in_storage.append(miss._replace(due_s=lost_s[miss.id], arrived_s=lost_s[miss.id]))
+            else:
+                self._stored_late.append(miss._replace(due_s=given_s[miss.id]))
 
     def piles(self) -> dict[str, list[list[int]]]:
         """By source: the pairs that wait within their deadline, that are past it, and that never arrive."""
@@ -72,11 +87,36 @@ class Backlog:
             ]
         return piles
 
+    def unstored(self) -> list[list[int]]:
+        """The same three piles for the observations that have reached the sink, and that the store lacks."""
+        expired_s = self._given_s + self._deadline_s
+        return [
+            self._axis.count(self._given_s, np.minimum(expired_s, self._left_s)).tolist(),
+            self._axis.count(expired_s, self._left_s).tolist(),
+            self._axis.count([miss.due_s for miss in self._lost_in_storage], inf).tolist(),
+        ]
+
     def sentences(self) -> Iterator[str]:
-        """The ledger's main reason for the misses that wait at each frame, or else for those so far."""
+        """The ledger's main reason for the misses that wait at each frame, or else for those so far.
+
+        It has no number, because it also covers the misses whose deadline has not yet passed.
+        """
+        kinds = map(self._reasons, (self._misses, self._stored_late, self._lost_in_storage))
+        for decided, on_the_way, at_the_sink, in_storage in zip(self.decided, *kinds, strict=True):
+            reasons = {
+                "miss the deadline": on_the_way.now,
+                "are not stored in time": at_the_sink.now,
+                "missed the deadline": on_the_way.so_far,
+                "were lost in storage": in_storage.so_far,
+                "were not stored in time": at_the_sink.so_far,
+            }
+            sentences = (f"Readings {words}: {reason}." for words, reason in reasons.items() if reason)
+            yield next(sentences, "All were on time so far." if decided else "")
+
+    def _reasons(self, all_misses: Sequence[Miss]) -> Iterator[_MainReason]:
         begin: list[list[tuple[str, Miss]]] = [[] for _ in range(STEPS + 2)]
         end: list[list[tuple[str, Miss]]] = [[] for _ in range(STEPS + 2)]
-        for group, misses in grouped(self._misses).items():
+        for group, misses in grouped(all_misses).items():
             firsts = self._axis.frames([*map(self._explained_s, misses)])
             lasts = self._axis.frames([*map(self._settled_s, misses)])
             for miss, first, last in zip(misses, firsts, lasts, strict=True):
@@ -89,12 +129,7 @@ class Backlog:
                 so_far.add(group, miss.finding, miss.pairs)
             for group, miss in end[frame]:
                 waiting.add(group, miss.finding, -miss.pairs)
-            if waiting.main():
-                yield waiting.sentence("misses", "miss")
-            elif so_far.main():
-                yield so_far.sentence("missed", "missed")
-            else:
-                yield "All were on time so far." if self.decided[frame] else ""
+            yield _MainReason(waiting.main(), so_far.main())
 
     def _expired_s(self, miss: Miss) -> float:
         return min(miss.due_s + self._deadline_s, self._end_s)
@@ -116,6 +151,13 @@ class Backlog:
         return min(miss.arrived_s, max(fault.until(inf) for fault in faults))
 
 
+class _MainReason(NamedTuple):
+    """Clauses such as `the hub was down`. Empty without misses."""
+
+    now: str
+    so_far: str
+
+
 class _Reasons:
     """Counts findings by their reason, and words the most frequent reason only when it may have changed."""
 
@@ -131,11 +173,6 @@ class _Reasons:
             del findings[finding]
         self._totals[group] += pairs
         self._clause = None
-
-    def sentence(self, singular: str, plural: str) -> str:
-        """Such as `35 miss the deadline: the hub was down.` The arguments are the forms of its verb."""
-        pairs = max(self._totals.values())
-        return f"{pairs:,} {singular if pairs == 1 else plural} the deadline: {self.main()}."
 
     def main(self) -> str:
         if self._clause is None:

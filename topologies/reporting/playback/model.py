@@ -26,9 +26,6 @@ class Fault(msgspec.Struct, frozen=True, kw_only=True):
     silent: list[str]
     """The devices that cannot send or receive."""
 
-    def is_active(self, t_s: float) -> bool:
-        return self.start_s <= t_s and (self.end_s is None or t_s < self.end_s)
-
 
 class Pane(msgspec.Struct, kw_only=True):
     """One run."""
@@ -44,10 +41,15 @@ class Pane(msgspec.Struct, kw_only=True):
     why: list[str]
     piles: dict[str, list[list[int]]]
     """By source: waiting, late and lost. Without a map, all sources are added up under an empty name."""
+    unstored: dict[str, list[list[int]]]
+    """The same for what has arrived but is not stored, under the sink's name."""
     flows: list[tuple[str, str, list[int]]] = []
     """The sender, the addressee, and a level up to LEVELS for each window, which grows as the rate's root."""
     asleep: dict[str, list[int]] = {}
     """By sleeper: 1 or 0."""
+
+    def all_piles(self) -> list[list[list[int]]]:
+        return [*self.piles.values(), *self.unstored.values()]
 
 
 class Playback(msgspec.Struct, kw_only=True):

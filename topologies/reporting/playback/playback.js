@@ -18,6 +18,7 @@ const site = {
   noun: data.noun,
   pileMax: data.pile_max,
   rateMax: LEVELS ** 2,
+  hasUnstored: data.panes.some((pane) => Object.values(pane.unstored).flat(2).some(Boolean)),
   hasLosses: data.panes.some((pane) => Object.values(pane.piles).some(([, , lost]) => lost[lastFrame])),
 };
 const panes = new Panes(root.querySelector(".stage"));
@@ -38,12 +39,14 @@ function frameOf(pane, n) {
   const silent = new Set(faults.flatMap((fault) => fault.silent));
   const closed = new Set(cut.flatMap(([a, b]) => [`${a} ${b}`, `${b} ${a}`]));
   const couldPass = ([a, b]) => !silent.has(a) && !silent.has(b) && !closed.has(`${a} ${b}`);
+  const pilesAt = (piles) => Object.fromEntries(Object.entries(piles).map(([name, pile]) => [name, pile.map((counts) => counts[n])]));
   return {
     name: pane.name,
     marks: pane.marks,
     onTime: pane.on_time[n],
     decided: pane.decided[n],
-    piles: Object.fromEntries(Object.entries(pane.piles).map(([source, pile]) => [source, pile.map((counts) => counts[n])])),
+    piles: pilesAt(pane.piles),
+    unstored: pilesAt(pane.unstored),
     flows: pane.flows.filter(couldPass).map(([a, b, levels]) => [a, b, levels[data.windows[n]] ** 2]),
     faulty: Object.fromEntries(faults.flatMap((fault) => Object.entries(fault.faulty))),
     cut,

@@ -23,7 +23,7 @@ from topologies.metrics.ledger.analysis import DeliveryAnalysis
 from topologies.metrics.ledger.outage_index import CUTTING_FAULTS
 from topologies.metrics.records.trace_data import TraceData
 from topologies.reporting.charts.device_ways import device_ways, drawn_links, hit_by
-from topologies.reporting.playback import still, strip
+from topologies.reporting.playback import strip
 from topologies.reporting.playback.axis import STEPS, Axis
 from topologies.reporting.playback.backlog import Backlog
 from topologies.reporting.playback.model import LEVELS, Device, Fault, Pane, Playback
@@ -61,10 +61,6 @@ class Section(NamedTuple):
     @property
     def style(self) -> str:
         return page_files()["pane.css"].body.decode()
-
-    def stills(self) -> list[still.Still]:
-        assert self.data is not None
-        return [still.still_of(self.data, pane) for pane in self.data.panes]
 
     def strip(self) -> strip.Strip:
         assert self.data is not None
@@ -176,7 +172,7 @@ def _playback(runs: Sequence[ShownRun], axis: Axis) -> Playback | None:
         links=links,
         to_scale=bool(manifest.ways),
         noun="delivery" if manifest.subscribers == "all" else "reading",
-        pile_max=max(int(np.sum(pile, axis=0).max()) for pane in panes for pile in pane.piles.values()),
+        pile_max=max(int(np.sum(pile, axis=0).max()) for pane in panes for pile in pane.all_piles()),
         times_s=axis.times_s.tolist(),
         clock=[run_time(t_s, digits) for t_s in axis.times_s.tolist()],
         windows=np.searchsorted(edges_s[1:-1], axis.times_s, side="right").tolist(),
@@ -216,6 +212,7 @@ def _pane(
         decided=backlog.decided.tolist(),
         why=[labelled(sentence) for sentence in backlog.sentences()],
         piles=piles if has_map else {"": np.sum(list(piles.values()), axis=0).tolist()},
+        unstored={trace.manifest.sink: backlog.unstored()},
         asleep=asleep,
     )
 

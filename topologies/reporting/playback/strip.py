@@ -36,7 +36,7 @@ class Strip(NamedTuple):
 
 
 def strip_of(data: Playback, axis: Axis) -> Strip:
-    totals = [np.sum(list(pane.piles.values()), axis=0) for pane in data.panes]
+    totals = [np.sum(pane.all_piles(), axis=0) for pane in data.panes]
     highest = max(1, *(int(total.sum(axis=0).max()) for total in totals))
     rows = []
     for pane, (waiting, late, lost) in zip(data.panes, totals, strict=True):
