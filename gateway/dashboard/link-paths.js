@@ -1,5 +1,6 @@
 // Finds the path on which a map draws a link, so that it passes through no other device.
 // The dashboard and the replay use it. topologies/reporting/link_paths.py does the same, and explains the method.
+// `positionAt` gives the place of a moving device.
 
 export const CURVED_LINKS_MAX = 1000;
 const STRAIGHT_CLEARANCES = 0.6;
@@ -44,4 +45,12 @@ function curveAround(length, centres, clearance) {
     if (0 < x && x < length) corners.push([x, y]);
   }
   return corners;
+}
+
+// The [x, y] at time `t` on a track of [time, x, y]. Before and after the track, it is that of the nearer end.
+export function positionAt(way, t) {
+  const next = way.findIndex(([time]) => time > t);
+  if (next <= 0) return way.at(next).slice(1);
+  const [a, b] = [way[next - 1], way[next]];
+  return [1, 2].map((axis) => a[axis] + ((t - a[0]) / (b[0] - a[0])) * (b[axis] - a[axis]));
 }

@@ -14,13 +14,6 @@ const bounds = [1, 2].map((axis) => {
 });
 let places = new Map(); // in pixels, as last drawn
 
-function positionAt(way, t) {
-  const next = countWhile(way, (point) => point[0] <= t);
-  const [a, b] = [way[Math.max(0, next - 1)], way[Math.min(way.length - 1, next)]];
-  const share = b[0] > a[0] ? (t - a[0]) / (b[0] - a[0]) : 0;
-  return [1, 2].map((axis) => a[axis] + share * (b[axis] - a[axis]));
-}
-
 /** The corners of a line between two devices that avoids all others. It is the same in both directions. */
 function pathBetween(a, b, radius) {
   if (a > b) return pathBetween(b, a, radius).reverse();

@@ -1,5 +1,6 @@
 // Plays a report's runs. The data is `Playback` of model.py, and pane.js draws each frame.
 
+import { positionAt } from "../../../gateway/dashboard/link-paths.js";
 import { Panes } from "../../../gateway/dashboard/pane.js";
 
 const PLAY_S = 24;
@@ -23,13 +24,6 @@ const site = {
 };
 const panes = new Panes(root.querySelector(".stage"));
 let playing = null; // the frame and the time at which playing began
-
-function positionAt(way, t) {
-  const next = way.findIndex(([time]) => time > t);
-  if (next <= 0) return way.at(next).slice(1);
-  const [a, b] = [way[next - 1], way[next]];
-  return [1, 2].map((axis) => a[axis] + ((t - a[0]) / (b[0] - a[0])) * (b[axis] - a[axis]));
-}
 
 function frameOf(pane, n) {
   const t = data.times_s[n];
