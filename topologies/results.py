@@ -146,10 +146,13 @@ class Run(Displayed):
 
         Without a path, return a matplotlib figure, which a notebook draws in the cell.
         `figure` is the name of one figure, such as `rtt_ms`, or one of its columns. The default is all.
+        `store` or `job` draws that time line instead. A run without samples draws both by default.
         """
         from topologies.reporting.charts.samples import chosen_samples, samples_figure  # imports matplotlib
 
         run = self._shown()[0]
+        if draw := _time_lines([run], figure, by_default=not run.manifest.own_figures):
+            return _plotted(draw, path, "lanes")
         return _plotted(partial(samples_figure, [run], chosen_samples(run, figure)), path, "samples")
 
     def _chart(self) -> Chart | None:
@@ -282,7 +285,9 @@ class Comparison(Displayed):
         Without a path, return a matplotlib figure, which a notebook draws in the cell.
         `figure` is the column of `summary.csv` that the curves show. The default is the key figures.
         The name of a program's figure, such as `rtt_ms`, draws its samples over time for the first seed.
+        `store` or `job` draws that time line. A comparison without a sweep draws both by default.
         """
+        from topologies.ranking.contenders import swept_keys
         from topologies.reporting.charts import samples  # imports matplotlib
         from topologies.reporting.program_tables import first_runs
 
@@ -291,7 +296,10 @@ class Comparison(Displayed):
             runs = first_runs(shown)
             draw = partial(samples.samples_figure, list(runs.values()), samples.swept_samples(runs, figure))
             return _plotted(draw, path, "samples")
-        return plot_sweep([run.row for run in shown], self.folder, path, figure)
+        rows = [run.row for run in shown]
+        if draw_lanes := _time_lines(shown, figure, by_default=not swept_keys(rows)):
+            return _plotted(draw_lanes, path, "lanes")
+        return plot_sweep(rows, self.folder, path, figure)
 
     def survivability(self) -> tuple[SurvivalCurve, ...]:
         """Delivery among survivors over the number of failures, for each architecture and swept setting."""
@@ -333,6 +341,24 @@ def plot_sweep(rows: Sequence[RunRow], folder: Path, path: Path | str | None, fi
         hint = f"the runs are in {folder}"
         raise InputError("no valid run has a figure to draw", key="--plot", hint=hint)
     return _plotted(partial(sweep_figure, panels, sweep.series), path, "sweep")
+
+
+def _time_lines(
+    shown: Sequence[ShownRun], figure: str | None, *, by_default: bool
+) -> Callable[..., Any] | None:
+    """What draws the time lines for `plot`, or None if it draws another chart. Raises InputError."""
+    from topologies.reporting.charts.lanes import lanes_figure
+    from topologies.reporting.time_lines import printed_charts
+
+    if any(figure in run.manifest.own_figures for run in shown) or not (figure or by_default):
+        return None
+    charts = printed_charts(shown, figure)
+    if not charts and figure in ("store", "job"):
+        hint = "it needs a whole trace, and " + (
+            "a [[job]]" if figure == "job" else "a replicated storage.kind"
+        )
+        raise InputError(f"there is no time line of a {figure}", key="--figure", hint=hint)
+    return partial(lanes_figure, charts) if charts else None
 
 
 def _plotted(draw: Callable[..., Any], path: Path | str | None, salt: str) -> Any:

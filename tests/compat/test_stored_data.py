@@ -28,10 +28,13 @@ from tests.compat.record import (
 from tests.kv.command_line import done, serving
 from tests.kv.command_line import kv as kv_command
 from tests.ports import free_port
+from tests.topologies.reporting.time_lines import drawn_s
 from tests.waiting import until
 from topologies.metrics import read_summary, summarize, to_csv
+from topologies.reporting.charts.store_lanes import LEADS, PRIMARY, UNAVAILABLE
 from topologies.reporting.playback.section import playback_section
 from topologies.reporting.shown_runs import shown_runs
+from topologies.reporting.time_lines import store_charts
 from underlay.hosting.disks.store_log import Disk
 from underlay.tracing.trace import read_trace
 
@@ -112,6 +115,13 @@ def test_the_runs_of_both_fabrics_can_be_played(stored):
         fates = run.summary.ledger.fates
         assert (pane.on_time[-1], pane.decided[-1]) == (fates.on_time, fates.scheduled)
         assert pane.flows
+
+
+def test_a_stored_run_has_the_time_line_of_its_store(stored):
+    (run,) = shown_runs([stored("comparison") / "star"])
+    (chart,) = store_charts([run])
+    assert drawn_s(chart, "storage", UNAVAILABLE) == pytest.approx(run.summary.tier.unavailable_s, abs=1e-5)
+    assert any(span.style in (LEADS, PRIMARY) for lane in chart.lanes for span in lane.spans)
 
 
 def test_the_spool_has_what_was_delivered_and_not_yet_stored(stored):

@@ -54,7 +54,6 @@ from topologies.rules.workloads import STORM
 from underlay.diagnostics import Diagnostic, grouped, report, texts
 from underlay.errors import InputError
 from underlay.support.garbage_collection import rare_collections
-from underlay.support.intervals import Period, union, within
 from underlay.wording import counted
 
 SCHEMA_VERSION = 3
@@ -442,8 +441,7 @@ def summary_of(trace: TraceData) -> Summary:
         own_figures={name: program_figure(parts, outages) for name, parts in samples.items()},
     )
     if use.clients and not manifest.has_sensors:
-        leaderless = within(analysis.stalls.leaderless, manifest.warmup_s, manifest.stop_s)
-        summary = replace(summary, tier=_as_clients_saw_it(summary.tier, use, leaderless))
+        summary = replace(summary, tier=_as_clients_saw_it(summary.tier, use))
     expected = manifest.expect
     if expected and manifest.has_own_protocol and summary.finished:
         # Otherwise a protocol could meet every limit by finishing each observation at once.
@@ -501,14 +499,10 @@ def _storage_diagnostics(summary: Summary) -> Iterator[Diagnostic]:
                 yield rules.HOST_NOT_MEASURED("data and copies omit hosts that were down", subjects=[name])
 
 
-def _as_clients_saw_it(tier_metrics: Tier, use: StoreUse, leaderless: list[Period]) -> Tier:
-    """Take the tier's availability from its clients.
-
-    Without sensors no observation ever waits, so only the clients can stall. The time unavailable also
-    includes the `leaderless` periods, into which no call may have fallen.
-    """
+def _as_clients_saw_it(tier_metrics: Tier, use: StoreUse) -> Tier:
+    """Take the tier's availability from its clients, for a run without sensors."""
     assert use.clients is not None
-    stalls_s = [round(end_s - start_s, 6) for start_s, end_s in union([*use.stalled, *leaderless])]
+    stalls_s = [round(end_s - start_s, 6) for start_s, end_s in use.unavailable]
     return replace(
         tier_metrics,
         availability=use.clients.availability,

@@ -42,7 +42,8 @@ FigureOption = Annotated[
     typer.Option(
         metavar="NAME",
         help="The column of summary.csv that a sweep's curves show. With the name of a program's figure, "
-        "--plot draws its samples over time, for a sweep or a single run.",
+        "--plot draws its samples over time, for a sweep or a single run. With `store` or `job`, it draws "
+        "that time line.",
         rich_help_panel=STUDIES,
     ),
 ]
@@ -50,7 +51,7 @@ PlotOption = Annotated[
     Path | None,
     typer.Option(
         metavar="FILE",
-        help="Save the chart of a sweep, or of a run's samples, as an .svg, .png or .pdf file.",
+        help="Save a sweep's chart, a run's samples or its time lines as an .svg, .png or .pdf file.",
         rich_help_panel=STUDIES,
     ),
 ]

@@ -31,16 +31,20 @@ from tests.topologies.laws.features import (
 )
 from tests.topologies.laws.generator import merged
 from tests.topologies.laws.locations import locations
+from tests.topologies.reporting.time_lines import drawn_s
 from topologies.metrics.ledger.causes import FRAME_LOSSES
 from topologies.metrics.ledger.reasons import faults_of
 from topologies.metrics.ledger.totals import FATES
+from topologies.reporting.charts.store_lanes import DOWN, LEADS, PRIMARY, UNAVAILABLE
 from topologies.reporting.charts.time_charts import on_time_series
 from topologies.reporting.playback.section import playback_section
 from topologies.reporting.shown_runs import shown_runs
+from topologies.reporting.time_lines import store_charts
 from topologies.spec.validation.fault_rules import FAULT_LISTS
 from topologies.spec_source import source_of
 from topologies.studies.tuning.candidates import Planner, candidates
 from underlay.power.energy import YEAR_S
+from underlay.support.intervals import union, within
 
 OF_THE_COUNTED_TIME = (
     "scheduled", "scheduled_ratio", "delivery_ratio", "availability", "storage_availability", "age_mean_s",
@@ -326,6 +330,20 @@ def the_last_frame_of_the_playback_is_the_table(case, runs):
     assert min(count for pile in pane.all_piles() for counts in pile for count in counts) >= 0
 
 
+def the_time_line_of_the_store_has_the_summarys_time_without_service(case, runs):
+    run = runs.of(case.spec())
+    charts = store_charts(shown_runs([run.folder]))
+    assert len(charts) == (run.summary.tier.kind not in ("sink", "none"))
+    for chart in charts:
+        assert drawn_s(chart, "storage", UNAVAILABLE) == pytest.approx(
+            run.summary.tier.unavailable_s, abs=1e-5
+        )
+        for lane in chart.lanes:
+            down = union((span.start_s, span.end_s) for span in lane.spans if span.style == DOWN)
+            for span in lane.spans:
+                assert span.style not in (LEADS, PRIMARY) or not within(down, span.start_s, span.end_s)
+
+
 def tuning_needs_no_state_that_sleep_destroys(case, runs):
     """Whatever `--tune` may advise for a sleeper, its run shows a radio and a schedule that allow it."""
     if not case.has("star"):
@@ -393,6 +411,7 @@ LAWS = (
     blame_is_never_later,
     a_fault_that_matters_is_named,
     the_last_frame_of_the_playback_is_the_table,
+    the_time_line_of_the_store_has_the_summarys_time_without_service,
     tuning_needs_no_state_that_sleep_destroys,
     utilisation_follows_the_radios,
 )

@@ -112,6 +112,18 @@ class StoreUse:
         return [part for active in self._active for part in within(periods, *active)]
 
     @cached_property
+    def unavailable(self) -> list[Period]:
+        """The periods that `tier.unavailable_s` adds up.
+
+        Without sensors no observation ever waits, so only the clients can stall. The periods without a leader
+        count too, since no call may have fallen into them.
+        """
+        stalls = self._analysis.stalls
+        if self._trace.manifest.has_sensors or not self._trace.schedule.clients:
+            return stalls.measured
+        return union([*self.stalled, *within(stalls.leaderless, *self._window)])
+
+    @cached_property
     def clients(self) -> Clients | None:
         trace = self._trace
         start_s, stop_s = self._window

@@ -68,10 +68,12 @@ class Stalls:
         leaderless: the periods without a leader that overlap the measurement window.
         answered_s: by the start of each stall of writes, the time of the last success before it.
         periods: the stalls of the whole run, each with its full length.
+        measured: their parts within the measurement window.
     """
 
     def __init__(self, trace: TraceData, outage_index: OutageIndex) -> None:
         self._trace = trace
+        self._outage_index = outage_index
         manifest = trace.manifest
         self.given_s = {
             id_: arrived_s
@@ -101,7 +103,7 @@ class Stalls:
             self.stall_s = min(max(STALL_FACTOR * self.quick_s, STALL_S_MIN), longest_s)
         self.rate_limits = RateLimits(trace)
         self._successes_s = sorted(stored_s.values())
-        self.leaderless = union(self._leaderless(outage_index))
+        self.leaderless = union(self._leaderless())
         stalled = dict(self._stalled(outage_index))
         self.answered_s = {start_s: answered_s for (start_s, _), answered_s in stalled.items()}
         periods = [*stalled, *self._without_gateway(outage_index)]
@@ -110,6 +112,7 @@ class Stalls:
         elif trace.is_finishing:  # Nothing is meant for storage.
             periods = []
         self.periods = union(periods)
+        self.measured = within(self.periods, manifest.warmup_s, manifest.stop_s)
 
     def last_success_s(self, t_s: float) -> float:
         return _latest_s(self._successes_s, t_s)
@@ -167,32 +170,34 @@ class Stalls:
                 return given_s
         return min(trace.custody.spooled.get(id_, {}).values(), default=inf)
 
-    def _leaderless(self, outage_index: OutageIndex) -> Iterator[Period]:
+    def _leaderless(self) -> Iterator[Period]:
         """Each group's periods without a leader, if they overlap the measurement window."""
         trace, manifest = self._trace, self._trace.manifest
         # A group that joins or leaves may hold no data.
         changing = {change.subject for change in trace.schedule.changes if change.kind in ("join", "leave")}
         for group in sorted(trace.groups.keys() - changing):
-            for start_s, end_s in union(self._without_leader(group, outage_index)):
+            for start_s, end_s in self.without_leader(group):
                 if within([(start_s, end_s)], manifest.warmup_s, manifest.stop_s):
                     yield start_s, end_s
 
-    def _without_leader(self, group: str, outage_index: OutageIndex) -> Iterator[Period]:
+    def without_leader(self, group: str) -> list[Period]:
         """When a group had no leader, after its first election.
 
         Only a paused leader can resume without a new election.
         """
+        periods = []
         # A last entry at the end of the run closes the final term.
         terms = [*self._trace.leaders.get(group, ()), (self._trace.manifest.duration_s, "")]
         for (start_s, leader), (end_s, _) in pairwise(terms):
             if not leader:
                 if end_s - start_s > self.stall_s:  # A quick handover is no outage.
-                    yield start_s, end_s
+                    periods.append((start_s, end_s))
                 continue
-            for outage in outage_index.at(leader).during(start_s, end_s):
+            for outage in self._outage_index.at(leader).during(start_s, end_s):
                 if stops(outage, NODES) and outage.start_s >= start_s:
                     resumed_s = outage.until(end_s) if outage.kind == "pause" else end_s
-                    yield outage.start_s, resumed_s
+                    periods.append((outage.start_s, resumed_s))
+        return union(periods)
 
     def _without_gateway(self, outage_index: OutageIndex) -> list[Period]:
         """The periods in which all gateways were down at once."""

@@ -92,7 +92,7 @@ def tier(trace: TraceData, stalls: Stalls, found: Sequence[Outage]) -> Tier:
     in_order = sorted(waits.values())
     lost = lost_observations(trace)
     lost_s = lost or {}
-    periods = within(stalls.periods, manifest.warmup_s, manifest.stop_s)
+    periods = stalls.measured
     arrivals = sorted((t_s, waits[id_]) for id_, t_s in submitted_s.items())
     return Tier(
         kind=manifest.storage,

@@ -9,7 +9,7 @@ from topologies.ranking.contenders import RunRow
 from topologies.reporting.answer.clients import only_clients
 from topologies.reporting.answer.phrases import span
 
-_NAMES = {"primary-backup": "primary/backup", "paxos": "Paxos", "sharded": "sharded Paxos"}
+STORE_NAMES = {"primary-backup": "primary/backup", "paxos": "Paxos", "sharded": "sharded Paxos"}
 
 
 def store_clauses(runs: Sequence[RunRow]) -> Iterator[str]:
@@ -17,7 +17,7 @@ def store_clauses(runs: Sequence[RunRow]) -> Iterator[str]:
     hit = [run for run in runs if run.facts.store_was_hit]
     for kind, its_runs in by.grouped(hit, lambda run: run.row["tier_kind"]):
         results = f"{_losses(its_runs)}, {_consistency(its_runs)}, and {_downtime(its_runs)}"
-        yield f"the {_NAMES.get(kind, kind)} store {results}"
+        yield f"the {STORE_NAMES.get(kind, kind)} store {results}"
 
 
 def _losses(runs: Sequence[RunRow]) -> str:

@@ -7,6 +7,7 @@ The charts:
 - Delivery, age, throughput and write latency over time: `time_charts`
 - Latency distributions, trade-offs, survivability, and load or energy by device: `distributions`
 - The network: `network_traffic` in a report, `network_plot` for `check --plot`, and `site_map` to scale
+- The store's time line: `store_lanes`
 - Moving devices and their handovers: `motion` and `roaming`
 - A job's result: `job_layout` chooses the columns, and `job_chart` draws them with `line_labels`
 - A sweep's curves and its map of the winner: `sweeps` in a page, `sweep_figure` in print, and `sweep_axes`

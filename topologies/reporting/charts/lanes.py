@@ -6,23 +6,29 @@ It knows nothing of stores or jobs. The legend is part of the drawing, and has t
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Sequence
-from pathlib import Path
+from collections.abc import Callable, Mapping, Sequence
+from itertools import count
 from textwrap import wrap
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
-from topologies.formats import run_time
+import numpy as np
+
+from topologies.formats import SECONDS_MAX, run_time
 from topologies.reporting.charts.canvas import SMALL_PX, Canvas, abridged
-from topologies.reporting.charts.images import PRINT_DPI, add_fallback_fonts, image_bytes
+from topologies.reporting.charts.images import PAGE_INCHES, add_fallback_fonts
 from topologies.reporting.charts.palette import GRID, INK, MUTED, Palette
 from topologies.reporting.charts.ticks import time_axis
 
+if TYPE_CHECKING:
+    from matplotlib.axes import Axes
+    from matplotlib.figure import Figure
+
 WIDTHS_PX = {"wide": 1040, "narrow": 380}
-_PRINT_PX = 720
+_PRINT_PX = 640
 _LINE_PX = 14
 _LETTER_PX = 6.5
 _GAP_PX = 6
-_CALLOUT_LINES_MAX = 4
+_CALLOUT_LINES_MAX = 6
 _SPAN_PX_MIN = 1.5
 
 
@@ -77,19 +83,44 @@ class Chart(NamedTuple):
     """Where a time lies on the axis, from 0 to 1, if time does not pass evenly."""
     notes: Sequence[str] = ()
     """Sentences below the legend."""
+    ticks: Mapping[float, str] | None = None
+    """The times to label, the most important first. Those without room are left out."""
 
     def svgs(self, name: str) -> dict[str, str]:
         """The values of the macro `wide_or_narrow`. `name` must be unique in the page."""
-        return {
-            frame: _Drawing(self, width_px).canvas().svg(f"{name}-{frame}", self.title, Palette(()))
-            for frame, width_px in WIDTHS_PX.items()
-        }
+        drawings = {}
+        for frame, width_px in WIDTHS_PX.items():
+            drawing = _Drawing(self, width_px)
+            canvas = Canvas(width_px, drawing.height_px, left=0, right=0, top=0, bottom=0)
+            drawing.paint(canvas.axes, 1.0)
+            drawings[frame] = canvas.svg(f"{name}-{frame}", self.title, Palette(()))
+        return drawings
 
-    def image(self, target: Path) -> bytes:
-        """The chart in the format that the suffix of `target` names. Raises InputError."""
-        figure = _Drawing(self, _PRINT_PX, titled=True).canvas().figure
-        add_fallback_fonts(figure)
-        return image_bytes(figure, target, salt="lanes", dpi=PRINT_DPI)
+
+def time_text(t_s: float, end_s: float, digits: int = 1) -> str:
+    """A time in the unit of an axis that ends at `end_s`.
+
+    >>> time_text(130, 180), time_text(130, 3600)
+    ('130.0 s', '2 min 10 s')
+    """
+    return f"{t_s:.{digits}f} s" if end_s <= SECONDS_MAX else run_time(t_s, digits)
+
+
+def lanes_figure(charts: Sequence[Chart], new_figure: Callable[..., Figure] | None = None) -> Figure:
+    """The charts one below the other, as wide as the text of a printed page."""
+    from matplotlib.figure import Figure
+
+    drawings = [_Drawing(chart, _PRINT_PX, titled=True) for chart in charts]
+    heights_px = [drawing.height_px for drawing in drawings]
+    inches = PAGE_INCHES / _PRINT_PX
+    figure = (new_figure or Figure)(figsize=(PAGE_INCHES, sum(heights_px) * inches), dpi=120)
+    grid = figure.add_gridspec(
+        len(charts), left=0, right=1, top=1, bottom=0, hspace=0, height_ratios=heights_px
+    )
+    for row, drawing in enumerate(drawings):
+        drawing.paint(figure.add_subplot(grid[row]), 72 * inches)
+    add_fallback_fonts(figure)
+    return figure
 
 
 class _Drawing:
@@ -107,37 +138,36 @@ class _Drawing:
         self._y_px = 2.0
         if titled:
             self._paragraph(chart.title, fontweight="bold")
+            self._y_px += _GAP_PX
         top_px = self._y_px
         for lane in chart.lanes:
             self._lane(lane, name_letters)
-        self._grid = [((x, top_px), (x, self._y_px)) for x in self._ticks()]
+        self._grid = self._ticks(), top_px, self._y_px
         self._y_px += _LINE_PX + _GAP_PX
         self._legend()
         omitted = [f"Labels without room: {self._omitted}."] if self._omitted else []
         self._paragraph(" ".join([*chart.notes, *omitted]), color=MUTED)
+        self.height_px = self._y_px + _GAP_PX
 
-    def canvas(self) -> Canvas:
-        import numpy as np
+    def paint(self, axes: Axes, points_per_px: float) -> None:
         from matplotlib.patches import PathPatch
-        from matplotlib.path import Path as Outline
+        from matplotlib.path import Path
 
-        canvas = Canvas(self._width_px, self._y_px + 2, left=0, right=0, top=0, bottom=0)
-        axes = canvas.axes
-        axes.set(xlim=(0, canvas.width_px), ylim=(canvas.height_px, 0))
+        axes.set(xlim=(0, self._width_px), ylim=(self.height_px, 0))
         axes.set_axis_off()
-        canvas.segments(self._grid, GRID, linewidth=1, zorder=0, clip_on=False)
+        lines: dict[str, Any] = {"linewidth": points_per_px, "clip_on": False}
+        axes.vlines(*self._grid, GRID, zorder=0, **lines)
         for style, boxes in self._boxes.items():
-            axes.add_artist(
-                PathPatch(
-                    Outline.make_compound_path_from_polys(np.array(boxes)), clip_on=False,
-                    facecolor=(style.colour, style.opacity), edgecolor=style.colour, linestyle=style.outline,
-                )
-            )  # fmt: skip
+            if style.opacity or style.outline != "none":
+                outline = Path.make_compound_path_from_polys(np.array(boxes))
+                fill = style.colour, style.opacity
+                axes.add_artist(PathPatch(outline, fc=fill, ec=style.colour, ls=style.outline, **lines))
         for style, points in self._points.items():
-            axes.plot(*zip(*points, strict=True), style.marker, color=style.colour, ms=6, clip_on=False)
+            axes.plot(
+                *zip(*points, strict=True), style.marker, color=style.colour, ms=7 * points_per_px, **lines
+            )
         for x, y, text, options in self._texts:
-            axes.text(x, y, text, va="center", fontsize=SMALL_PX, parse_math=False, **options)
-        return canvas
+            axes.text(x, y, text, va="center", fontsize=SMALL_PX * points_per_px, parse_math=False, **options)
 
     def _x(self, t_s: float) -> float:
         chart = self._chart
@@ -146,10 +176,12 @@ class _Drawing:
 
     def _lane(self, lane: Lane, name_letters: int) -> None:
         callouts = [(self._x(mark.at_s), mark.label) for mark in lane.marks if mark.label]
+        marks_px = [self._x(mark.at_s) for mark in lane.marks]
         inside = []
         for span in lane.spans:
             left = self._x(span.start_s)
-            fits = _LETTER_PX * len(span.label) + 4 <= self._x(span.end_s) - left
+            right = left + _LETTER_PX * len(span.label) + 4
+            fits = right <= self._x(span.end_s) and not any(left < x < right for x in marks_px)
             inside.append(fits and (span.high - span.low) * lane.height_px >= SMALL_PX)
             if span.callout and not inside[-1]:
                 callouts.append((left, span.label))
@@ -169,33 +201,27 @@ class _Drawing:
 
     def _callouts(self, labels: Sequence[tuple[float, str]]) -> None:
         """Write labels above a lane, each with an arrow at its time, on as few lines as possible."""
-        lines: list[list[tuple[float, float]]] = []
-        placed = []
+        taken: list[tuple[int, float, float]] = []  # line, left and right
         for x, label in sorted(labels):
-            text = abridged(label, self._letters - 3)
-            text_px = _LETTER_PX * (len(text) + 1)
-            # A label stands right of its arrow if there is room, else left of it, else on a line above.
-            rows = [(x + _GAP_PX, text, "left")]
-            if x + text_px > self._width_px:
-                rows = [(max(x - _GAP_PX, text_px), text, "right")]
-            left, right = (x, x + text_px) if rows[0][2] == "left" else (x - text_px, x)
-            if left < 0:
-                left, right = 0, self._width_px
-            free = (n for n, line in enumerate(lines) if all(b < left or right < a for a, b in line))
-            number = next(free, len(lines))
-            if number >= _CALLOUT_LINES_MAX:
+            # A label stands right of its arrow if it fits there, and otherwise on the side with more room.
+            on_right = x + _LETTER_PX * (len(label) + 2) <= self._width_px or x < self._width_px / 2
+            room_px = self._width_px - x if on_right else x
+            rows = wrap(label, int(room_px / _LETTER_PX) - 1)
+            text_px = _LETTER_PX * (max(map(len, rows)) + 2)
+            left, right = (x - _GAP_PX, x + text_px) if on_right else (x - text_px, x + _GAP_PX)
+            busy = {line for line, from_px, to_px in taken if from_px < right and left < to_px}
+            first = next(line for line in count() if busy.isdisjoint(range(line, line + len(rows))))
+            if first + len(rows) > _CALLOUT_LINES_MAX:
                 self._omitted += 1
                 continue
-            if number == len(lines):
-                lines.append([])
-            lines[number].append((left - _GAP_PX, right))
-            placed.append((number, x, *rows[0], left == 0))
-        for number, x, text_x, text, side, covers in placed:
-            y = self._y_px + _LINE_PX * (number + 0.5)
-            self._write(text_x, y, text, ha=side)
-            if not covers:
-                self._write(x, y, "↓", ha="center")
-        self._y_px += _LINE_PX * len(lines)
+            for line, row in enumerate(rows, first):
+                taken.append((line, left, right))
+                y = self._y_px + _LINE_PX * (line + 0.5)
+                self._write(
+                    x + (_GAP_PX if on_right else -_GAP_PX), y, row, ha="left" if on_right else "right"
+                )
+            self._write(x, y, "↓", ha="center")
+        self._y_px += _LINE_PX * max((line + 1 for line, _, _ in taken), default=0)
 
     def _ticks(self) -> list[float]:
         """Write the times below the lanes, and return their places."""
@@ -203,8 +229,12 @@ class _Drawing:
 
         chart = self._chart
         steps = max(2, int((self._right_px - self._left_px) // 80))
-        if chart.share:
-            labels = {t_s: run_time(t_s, 0) for t_s in self._evenly_placed(steps)}
+        if chart.ticks:
+            labels: dict[float, str] = {}
+            room_px = _LETTER_PX * (max(map(len, chart.ticks.values())) + 3)
+            for t_s, label in chart.ticks.items():
+                if all(abs(self._x(t_s) - self._x(other_s)) > room_px for other_s in labels):
+                    labels[t_s] = label
         else:
             axis = Figure().add_subplot(xlim=(chart.start_s, chart.end_s)).xaxis
             time_axis(axis, chart.start_s, chart.end_s, steps)
@@ -214,20 +244,6 @@ class _Drawing:
             x = min(self._x(t_s), self._width_px - _LETTER_PX * len(label) / 2)
             self._write(x, self._y_px + _LINE_PX / 2, label, ha="center", color=MUTED)
         return [self._x(t_s) for t_s in labels]
-
-    def _evenly_placed(self, steps: int) -> list[float]:
-        """The times at equal distances on an uneven axis, found by bisection."""
-        assert self._chart.share is not None
-        times_s = []
-        for step in range(steps + 1):
-            low_s, high_s = self._chart.start_s, self._chart.end_s
-            for _ in range(40):
-                middle_s = (low_s + high_s) / 2
-                low_s, high_s = (
-                    (middle_s, high_s) if self._chart.share(middle_s) < step / steps else (low_s, middle_s)
-                )
-            times_s.append(high_s)
-        return times_s
 
     def _legend(self) -> None:
         x = 0.0

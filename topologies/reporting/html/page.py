@@ -43,6 +43,7 @@ from topologies.reporting.robustness import robustness_of
 from topologies.reporting.rows import Line, left_out, lines, without_batteries
 from topologies.reporting.shown_runs import ShownRun, cards_of_runs, labels_of, states_power
 from topologies.reporting.sweep import Sweep
+from topologies.reporting.time_lines import store_charts
 from topologies.reporting.tuning import FOLDER, LIMIT, is_worth_tuning, tuning_of
 from topologies.reporting.verdicts import CHECK_TITLES, tally, unmet_expectations, worst_runs, worst_state
 from underlay.diagnostics import Diagnostic
@@ -72,6 +73,7 @@ def render(
         sweep = sweep_charts(Sweep(rows, figure)) if swept_keys(rows) else None
         playback = playback_section(shown)
         programs = programs_section(shown)
+        lanes = _time_lines(shown)
         if are_plain(rows):
             template = "plain"
             validities = _runs_by_validity([(run.manifest, run.summary) for run in shown])
@@ -108,9 +110,25 @@ def render(
         has_violation=_has_violation(everything),
         check_titles=CHECK_TITLES,
         commands=list(dict.fromkeys(run.manifest.command for run in shown if run.manifest.command)),
+        **lanes,
         **values,
     )
     return labels_of(shown).in_html(page)
+
+
+def _time_lines(shown: Sequence[ShownRun]) -> Values:
+    """A time line comes first if the answer is about its subject, and otherwise in that subject's section."""
+    summaries = [run.summary for run in shown]
+    store = [(chart.title, chart.svgs(f"store{n}")) for n, chart in enumerate(store_charts(shown))]
+    was_hit = any(run.row.facts.store_was_hit or run.summary.changes for run in shown)
+    network_was_hit = any(run.row.facts.network_was_hit for run in shown)
+    is_first = (was_hit and not network_was_hit) or is_about_storage(summaries)
+    is_first |= without_sensors.applies(summaries)
+    return {
+        "first_lanes": store if is_first else [],
+        "store_lanes": [] if is_first else store,
+        "has_store_lanes": bool(store),
+    }
 
 
 def _has_violation(summaries: Sequence[Summary]) -> bool:
