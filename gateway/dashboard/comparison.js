@@ -1,4 +1,5 @@
-// Shows the architectures of `up --compare` in panes. A click on a device crashes or restarts it in all of them.
+// Shows the architectures of `up --compare` in panes. In all of them, a click crashes or restarts a device,
+// and cuts or restores a link.
 
 import { inject } from "./api.js";
 import { byId, put } from "./dom.js";
@@ -7,7 +8,10 @@ import { Panes } from "./pane.js";
 
 export class Comparison {
   constructor() {
-    this.panes = new Panes(byId("comparison-panes"), { onDevice: (name) => this.#toggle(name) });
+    this.panes = new Panes(byId("comparison-panes"), {
+      onDevice: (name) => this.#toggleDevice(name),
+      onLink: (a, b) => this.#toggleLink(a, b),
+    });
   }
 
   show({ comparison, run }) {
@@ -22,13 +26,22 @@ export class Comparison {
     this.panes.show(this.site, this.frames.map((frame) => ({ ...frame, onTime: frame.on_time })));
   }
 
-  async #toggle(device) {
+  #toggleDevice(device) {
     const fault = this.frames.some(({ faulty }) => faulty[device] === "down") ? "restart" : "crash";
+    this.#inject({ fault, device }, `${fault} ${device}`);
+  }
+
+  #toggleLink(a, b) {
+    const isCut = this.frames.some(({ cut }) => cut.some((ends) => ends.includes(a) && ends.includes(b)));
+    this.#inject({ fault: isCut ? "link-up" : "link-down", a, b }, `${isCut ? "restore" : "cut"} ${a} – ${b}`);
+  }
+
+  async #inject(fault, action) {
     put(byId("comparison-problem"), "");
     try {
-      await inject({ fault, device });
+      await inject(fault);
     } catch (error) {
-      put(byId("comparison-problem"), `Could not ${fault} ${device}: ${error.message}`);
+      put(byId("comparison-problem"), `Could not ${action}: ${error.message}`);
     }
   }
 }

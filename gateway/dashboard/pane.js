@@ -24,17 +24,17 @@ const MARGIN_PX = { side: 30, top: 38, bottom: 26 };
 
 export class Panes {
   #container;
-  #onDevice;
+  #handlers;
   #row = paneElement("div", "panes");
   #legend = paneElement("ul", "pane-legend");
   #panes = [];
   #shown = null;
   #layout = null;
 
-  /** With `onDevice`, a click or Enter on a device calls it with the device's name. */
-  constructor(container, { onDevice } = {}) {
+  /** With `onDevice`, a click or Enter on a device calls it with the device's name. `onLink` gets both ends of a link. */
+  constructor(container, handlers = {}) {
     this.#container = container;
-    this.#onDevice = onDevice;
+    this.#handlers = handlers;
     container.replaceChildren(this.#row, this.#legend);
     // A frame later, because drawing changes the height that is observed.
     new ResizeObserver(() => requestAnimationFrame(() => this.#shown && this.show(...this.#shown))).observe(container);
@@ -43,7 +43,7 @@ export class Panes {
   show(site, frames) {
     this.#shown = [site, frames];
     if (this.#panes.length !== frames.length) {
-      this.#panes = frames.map(() => new Pane(this.#onDevice));
+      this.#panes = frames.map(() => new Pane(this.#handlers));
       this.#row.replaceChildren(...this.#panes.map((pane) => pane.element));
       this.#row.dataset.count = frames.length;
     }
@@ -148,12 +148,13 @@ class Pane {
   #markers = new Map();
   #map = svgElement("svg", { role: "group" });
   #layout = null;
-  #onDevice;
+  #linkButtons = new Map();
+  #handlers;
 
-  constructor(onDevice) {
-    this.#onDevice = onDevice;
+  constructor(handlers) {
+    this.#handlers = handlers;
     for (const part of ["name", "rate", "note", "count", "why"]) this.#parts[part] = paneElement("div", `pane-${part}`);
-    for (const layer of ["links", "flows", "cuts", "piles", "devices", "labels"]) {
+    for (const layer of ["links", "flows", "cuts", "piles", "link-buttons", "devices", "labels"]) {
       this.#map.append((this.#layers[layer] = svgElement("g", { class: `pane-${layer}` })));
     }
     const { name, rate, note, count, why } = this.#parts;
@@ -169,6 +170,7 @@ class Pane {
     const pathOf = ([a, b]) => layout.path(a, b, places);
     const links = layout.site.links.filter(isDrawn);
     this.#layers.links.replaceChildren(svgElement("path", { d: links.map(pathOf).map(outlineOf).join("") }));
+    for (const [link, button] of this.#linkButtons) button.setAttribute("d", outlineOf(pathOf(link)));
     this.#layers.flows.replaceChildren(...heavierDirections(frame.flows.filter(isDrawn)).flatMap((flow) =>
       this.#flow(flow, places, Math.min(1, Math.sqrt(flow[2] / scale.rateMax)))));
     this.#layers.cuts.replaceChildren(...(frame.cut ?? []).filter(isDrawn).map(pathOf).flatMap((corners) => [
@@ -184,6 +186,7 @@ class Pane {
     this.#map.setAttribute("viewBox", `0 0 ${layout.width} ${layout.height}`);
     this.#map.style.display = layout.height ? "" : "none";
     const r = layout.radius;
+    const { onDevice, onLink } = this.#handlers;
     this.#markers = new Map(layout.site.devices.map(({ name, role }) => {
       const marker = svgElement("g", { "data-device": name, "data-role": role });
       const body = role === "sink"
@@ -192,14 +195,18 @@ class Pane {
       body.classList.add("body");
       const cross = svgElement("path", { class: "cross", d: crossAt([0, 0], 0.55 * r) });
       marker.append(svgElement("title"), svgElement("circle", { class: "halo", r: 2 * r + 4 }), body, cross);
-      if (this.#onDevice) {
-        Object.entries({ tabindex: 0, role: "button" }).forEach(([key, value]) => marker.setAttribute(key, value));
-        marker.addEventListener("click", () => this.#onDevice(name));
-        marker.addEventListener("keydown", (event) => event.key === "Enter" && this.#onDevice(name));
-      }
+      if (onDevice) makeButton(marker, () => onDevice(name));
       return [name, marker];
     }));
     this.#layers.devices.replaceChildren(...this.#markers.values());
+    const labels = new Map(layout.site.devices.map(({ name, label }) => [name, label || name]));
+    this.#linkButtons = new Map((onLink ? layout.site.links : []).map((link) => {
+      const button = svgElement("path", { "data-link": link.join(" ") });
+      button.appendChild(svgElement("title")).textContent = link.map((name) => labels.get(name)).join(" – ");
+      makeButton(button, () => onLink(...link));
+      return [link, button];
+    }));
+    this.#layers["link-buttons"].replaceChildren(...this.#linkButtons.values());
   }
 
   #showText(frame) {
@@ -332,6 +339,12 @@ const shortLabel = (label) => (label.length > LABEL_LETTERS_MAX ? `${[...label].
 
 function countOf(count, { noun = "reading" }) {
   return `${count.toLocaleString("en")} ${count === 1 ? noun : `${noun.replace(/y$/, "ie")}s`}`;
+}
+
+function makeButton(element, act) {
+  Object.entries({ tabindex: 0, role: "button" }).forEach(([key, value]) => element.setAttribute(key, value));
+  element.addEventListener("click", act);
+  element.addEventListener("keydown", (event) => event.key === "Enter" && act());
 }
 
 function paneElement(tag, className) {

@@ -198,6 +198,30 @@ def test_a_click_crashes_the_hub_in_every_pane_and_only_the_star_piles_up(tmp_pa
 
 
 @pytest.mark.integration
+@pytest.mark.needs(*CHROMIUM)
+def test_a_click_cuts_a_link_in_every_pane_and_a_second_restores_it(tmp_path):
+    def click_link():
+        point = browser.value("""(() => {
+            const link = document.querySelector('.pane[data-name=gossip] [data-link="hut sink"]');
+            link.scrollIntoView({ block: "center" });
+            const { x, y } = link.getPointAtLength(link.getTotalLength() / 2).matrixTransform(link.getScreenCTM());
+            return { x, y };
+        })()""")
+        for kind in ("mousePressed", "mouseReleased"):
+            browser.call("Input.dispatchMouseEvent", type=kind, button="left", clickCount=1, **point)
+
+    with up(tmp_path, BEDS, "--compare") as network, closing(Browser(tmp_path)) as browser:
+        browser.open(network.url)
+        browser.wait("document.querySelector('.pane [data-link]') !== null")
+        click_link()
+        browser.wait("document.querySelectorAll('.pane-cuts .gap').length === 3")
+        assert [frame["cut"] for frame in frames(network).values()] == [[["hut", "sink"]]] * 3
+        click_link()
+        browser.wait("!document.querySelector('.pane-cuts .gap')")
+        assert browser.complaints == []
+
+
+@pytest.mark.integration
 def test_a_fault_that_one_architecture_cannot_have_is_applied_in_none(tmp_path):
     with up(tmp_path, BEDS, "--compare", "--speed", "0") as network:
         Contract(network.http)
