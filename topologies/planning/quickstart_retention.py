@@ -1,4 +1,4 @@
-"""Limits the bundled quickstart's store and queues while it runs as a live simulation.
+"""Limits the bundled quickstart's store and gossip's copies while it runs as a live simulation.
 
 Simulated disks are in memory, and the quickstart's cameras never stop. The limits are not in
 `quickstart.toml`, because there they would change the traces of `run` and `compare`, and delete data from a
@@ -12,11 +12,12 @@ from collections.abc import Callable, Sequence
 from msgspec.structs import replace
 
 from topologies.planning.experiment import Experiment
+from topologies.spec.architectures.gossip import GossipOptions
 
 KEEP_BYTES = 20_000_000
 """About 20 simulated minutes of readings. Each replica has its own copy."""
-QUEUE_BYTES = 500_000
-"""About eight simulated minutes of a camera. In gossip, every device has room for the queues of all."""
+GOSSIP_BYTES = 6_000_000
+"""About eight simulated minutes of all cameras. By default, every device has room for the queues of all."""
 _SWEEP_INTERVAL_S = 30.0
 """A sweep in each simulated second would halve the highest speed."""
 
@@ -29,7 +30,7 @@ def with_quickstart_retention(
         return list(experiments)
     say(
         f"the quickstart keeps the newest {KEEP_BYTES / 1e6:g} MB of readings, including any that you send,"
-        f" and {QUEUE_BYTES / 1e3:g} kB in each device's queue, because all is in memory;"
+        f" and {GOSSIP_BYTES / 1e6:g} MB of gossip's copies on each device, because all is in memory;"
         " --set storage.keep_bytes=200MB keeps more of both"
     )
     return [_limited(experiment) if _needs_limit(experiment) else experiment for experiment in experiments]
@@ -42,7 +43,7 @@ def _needs_limit(experiment: Experiment) -> bool:
 
 def _limited(experiment: Experiment) -> Experiment:
     spec = replace(experiment.spec, storage=replace(experiment.spec.storage, keep_bytes=KEEP_BYTES))
-    network = experiment.topology.network
-    devices = tuple(replace(each, queue_bytes=each.queue_bytes or QUEUE_BYTES) for each in network.devices)
-    topology = replace(experiment.topology, network=replace(network, devices=devices))
-    return replace(experiment, spec=spec, topology=topology, sweep_interval_s=_SWEEP_INTERVAL_S)
+    options = experiment.options
+    if isinstance(options, GossipOptions) and not options.memory_bytes:
+        options = replace(options, memory_bytes=GOSSIP_BYTES)
+    return replace(experiment, spec=spec, options=options, sweep_interval_s=_SWEEP_INTERVAL_S)
