@@ -456,6 +456,11 @@ class Gateway(Node):
             routes += (self._table.dead_letter,)
         return Spool(msgspec.structs.replace(bounds, batch_max=batch_max), STORE, routes)
 
+    @property
+    def store_spool(self) -> Spool:
+        """What waits for the storage tier."""
+        return self._writers[STORE].spool
+
     def _add_other_writers(self) -> None:
         routing = self._config.routing
         for name, destination in routing.destination.items():

@@ -344,6 +344,11 @@ class Spool:
         """Return the arrival time of the oldest entry, if any."""
         return min((backlog.first.since_s for backlog in self._backlogs.values()), default=None)
 
+    def entries(self) -> Iterator[Entry]:
+        """Iterate over all entries, including those in flight."""
+        for backlog in self._backlogs.values():
+            yield from backlog
+
     def waiting(self) -> Iterable[str]:
         """Return the devices that have entries."""
         return self._backlogs.keys()

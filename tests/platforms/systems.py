@@ -41,7 +41,8 @@ def environment(folder, system, without=(), one_address=False):
     folder.mkdir(exist_ok=True)
     call = f"become({system!r}, {tuple(without)!r}, {one_address})"
     (folder / "sitecustomize.py").write_text(f"{Path(__file__).read_text()}\n{call}\n")
-    return {**os.environ, "PYTHONPATH": str(folder)}
+    paths = filter(None, (str(folder), os.environ.get("PYTHONPATH")))
+    return {**os.environ, "PYTHONPATH": os.pathsep.join(paths)}
 
 
 class _View(ModuleType):

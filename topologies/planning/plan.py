@@ -87,7 +87,7 @@ def build_plan(experiment: Experiment) -> Plan:
         subscribers=tuple(subscriber_groups),
         numeric_kinds=numeric_kinds(experiment.sources),
         curves=curves(experiment.sources),
-        find_observations=_finder(experiment),
+        find_observations=observation_finder(experiment),
         tcp=spec.tcp.config(),
     )
     return with_roaming(plan, spec, topology)
@@ -130,8 +130,8 @@ def _check_programs(devices: Mapping[str, DevicePlan]) -> None:
                 )
 
 
-def _finder(experiment: Experiment) -> FindObservations:
-    """The function that finds the observations in a dropped packet."""
+def observation_finder(experiment: Experiment) -> FindObservations:
+    """The function that finds the observations in a packet or a queue."""
     if not experiment.shares_frames:
         return observations_in
     return partial(observations_in_frames, framings_of(experiment))

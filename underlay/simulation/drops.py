@@ -9,7 +9,7 @@ as `LOST`, that a link returns in place of an arrival time.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import count
 from typing import NamedTuple
 
@@ -116,6 +116,16 @@ class DropRecorder:
 
     def release(self, token: int) -> None:
         self._held.pop(token, None)
+
+    def in_transit(self) -> Iterator[Message]:
+        """The messages that are crossing a hop, or that wait for one or for their local addressee."""
+        pending = [(a, b) for _, _, _, a, b, _ in (*self._events.heap, *self._events.imminent)]
+        for a, b in (*pending, *((a, b) for _, a, b in self._held.values())):
+            if isinstance(b, Message):
+                yield b
+            elif isinstance(a, Carrier):
+                messages, _, _ = a.contents()
+                yield from messages
 
     def finish(self, waiting: Iterable[tuple[str, WaitingFor, object, str]]) -> None:
         """Write the last records. `waiting` is what `Host.waiting` yields."""

@@ -122,6 +122,15 @@ class HoldingsRecorder:
             members[0] for index, members in enumerate(self._subscribers) if remaining_bits & (1 << index)
         ]
 
+    def contents(self) -> Iterator[Content]:
+        """What all nodes hold now, in memory and on disk."""
+        for endpoint, holder in self._holders.items():
+            if endpoint in self._running:
+                for holding in holder.in_memory():
+                    yield from holding.contents
+            for holding in self._on_disk(endpoint):
+                yield from holding.contents
+
     def finish(self) -> None:
         """Record what each node holds at the end of the run."""
         if not self._lacking:

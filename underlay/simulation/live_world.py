@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import re
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from itertools import chain
 from typing import Any, BinaryIO, cast
 
 import msgspec
@@ -14,8 +15,10 @@ from underlay.faults import AnyFault, TimedFault, inverse_of
 from underlay.faults.live import FaultLog, Injected
 from underlay.faults.requests import FaultRequest, resolve
 from underlay.faults.state import Change
+from underlay.messages import Message
 from underlay.plan import Plan, absence
 from underlay.simulation.world import World
+from underlay.tracing.holdings import Content
 from underlay.tracing.trace import Record
 
 _UNREAD_LINES_MAX = 20_000
@@ -95,6 +98,14 @@ class LiveWorld(World):
         if until_s is not None and undo is not None and change.number is not None:
             self.events.at(until_s, self._apply_planned, TimedFault(until_s, undo, ends=change.number))
         return Injected(round(self.now, 3), fault, change.number, for_s, change.warning)
+
+    def copies(self) -> Iterator[Content]:
+        """Whatever may contain an observation now. `finish` records the same at the end of a run."""
+        yield from self._holdings.contents()
+        waiting = (message for host in self.hosts.values() for _, _, message, _ in host.waiting())
+        for message in chain(waiting, self._drops.in_transit()):
+            if isinstance(message, Message) and message.carries_payload:
+                yield msgspec.msgpack.encode(message)
 
     def status(self) -> dict[str, Any]:
         """The time, the faults and the state of each device."""

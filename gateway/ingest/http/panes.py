@@ -29,11 +29,13 @@ class PaneFrame(msgspec.Struct):
 
     name: str
     marks: dict[str, str]
-    """The brokers and caches."""
+    """The brokers, caches and workers."""
     on_time: int
     decided: int
     piles: dict[str, tuple[int, int, int]]
     """By source, the readings that the sink lacks: before their deadline, after it, and known to be lost."""
+    unstored: dict[str, tuple[int, int]]
+    """By sink, the readings that wait for the store: for less than the deadline, and for more."""
     flows: list[tuple[str, str, float]]
     """Sender, addressee and bytes per second of the packets with readings. `*` is a broadcast."""
     faulty: dict[str, str]

@@ -82,10 +82,64 @@ def test_a_pile_grows_in_an_outage_and_leaves_when_the_readings_arrive():
     assert (outage.faulty, outage.why) == ({"hut": "down"}, "In force: crash hut.")
     recovered = frame_at(pane, 1799)
     assert set(recovered.piles.values()) == {(0, 0, 0)}
-    # A dead sensor misses its readings, but has none to pile up.
     dead_sensor = frame_at(pane, 2290)
-    assert dead_sensor.piles["kale"] == (0, 0, 0)
-    assert dead_sensor.decided - dead_sensor.on_time >= recovered.decided - recovered.on_time + 3
+    never_taken = dead_sensor.decided - dead_sensor.on_time - (recovered.decided - recovered.on_time)
+    assert never_taken >= 3
+    assert dead_sensor.piles["kale"] == (0, 0, never_taken)
+    # A paused device takes its readings when it resumes.
+    assert frame_at(pane, 2799).piles["beans"][1:] > (0, 0)
+    assert frame_at(pane, 3600).piles["beans"] == (0, 0, 0)
+
+
+@pytest.mark.experiment
+@pytest.mark.parametrize("sleeps", [False, True], ids=["awake", "sleeping"])
+@pytest.mark.parametrize("architecture", [*ARCHITECTURES, "unconfirmed", "offload"])
+def test_the_crosses_are_the_readings_that_never_arrive_in_a_run(tmp_path, architecture, sleeps):
+    """Crosses never go away, so one for a reading that arrives after all would be one too many."""
+    faults = [
+        *FAULTS,
+        {"kind": "crash", "device": "gate", "at_s": 650, "for_s": 500},
+        {"kind": "crash", "device": "leeks", "at_s": 1000, "for_s": 3},
+        {"kind": "pause", "device": "sink", "at_s": 3000, "for_s": 400},
+    ]
+    spec = tomllib.loads(BEDS) | {"duration_s": 7200, "deadline_s": 30, "fault": faults}
+    if sleeps:
+        spec["device"] = [{"devices": ["beans", "kale"], "sleep": {}}]
+    run = birdhouse.run(spec, architecture, fabric="simulation", report=False, out=tmp_path / "run")
+    frame = frame_at(pane_of(live_experiment(spec, architecture)), run.manifest.stop_s)
+    fates = run.summary.ledger.fates
+    assert fates.never_made > 0
+    assert fates.lost > 0
+    _, late, lost = map(sum, zip(*frame.piles.values(), strict=True))
+    assert (late, lost) == (0, fates.lost + fates.never_made)
+
+
+@pytest.mark.experiment
+def test_what_the_store_cannot_take_piles_up_at_the_sink():
+    spec = {
+        "deadline_s": 10,
+        "network": {"shape": "star", "birdhouses": 2},
+        "sensor": [{"kind": "temperature", "period_s": 2}],
+        "storage": {"kind": "paxos", "hosts": 3},
+        "fault": [
+            {"kind": "crash", "devices": ["store1", "store2"], "at_s": 10, "for_s": 40},
+            {"kind": "crash", "device": "sink", "at_s": 41, "for_s": 2},
+        ],
+    }
+    pane = pane_of(live_experiment(spec, "star"))
+    assert frame_at(pane, 10).unstored == {"sink": (0, 0)}
+    assert frame_at(pane, 40).unstored == {"sink": (10, 20)}
+    for t_s in (42, 44):  # while the sink is down, and after its restart
+        assert frame_at(pane, t_s).unstored["sink"][1] == t_s - 20
+    assert frame_at(pane, 80).unstored == {"sink": (0, 0)}
+
+
+@pytest.mark.parametrize(
+    ("architecture", "marks"),
+    [("caching", {"hut": "cache", "gate": "cache"}), ("offload", {"sink": "worker"})],
+)
+def test_caches_and_workers_are_marked(architecture, marks):
+    assert pane_of(live_experiment(tomllib.loads(BEDS), architecture)).frame().marks == marks
 
 
 @pytest.mark.experiment
@@ -161,6 +215,8 @@ def test_the_counts_need_no_more_memory_as_time_passes():
         if sequence % 2:
             scoreboard.on_record({**record, "event": "delivered"})
         scoreboard.advance(t_s + 100)
+        for device in experiment.sources:
+            scoreboard.lose_skipped(device, is_running=device == "kale")
         if sequence % 3000 == 2999:
             state = [vars(source) | {"due_times_s": None} for source in scoreboard._sources.values()]
             sizes.append(len(pickle.dumps(state)))
@@ -204,7 +260,8 @@ def test_a_click_cuts_a_link_in_every_pane_and_a_second_restores_it(tmp_path):
         point = browser.value("""(() => {
             const link = document.querySelector('.pane[data-name=gossip] [data-link="hut sink"]');
             link.scrollIntoView({ block: "center" });
-            const { x, y } = link.getPointAtLength(link.getTotalLength() / 2).matrixTransform(link.getScreenCTM());
+            const middle = link.getPointAtLength(link.getTotalLength() / 2);
+            const { x, y } = middle.matrixTransform(link.getScreenCTM());
             return { x, y };
         })()""")
         for kind in ("mousePressed", "mouseReleased"):
@@ -212,7 +269,7 @@ def test_a_click_cuts_a_link_in_every_pane_and_a_second_restores_it(tmp_path):
 
     with up(tmp_path, BEDS, "--compare") as network, closing(Browser(tmp_path)) as browser:
         browser.open(network.url)
-        browser.wait("document.querySelector('.pane [data-link]') !== null")
+        browser.wait("document.querySelector('.pane [data-link]')")
         click_link()
         browser.wait("document.querySelectorAll('.pane-cuts .gap').length === 3")
         assert [frame["cut"] for frame in frames(network).values()] == [[["hut", "sink"]]] * 3

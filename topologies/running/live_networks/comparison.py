@@ -13,6 +13,7 @@ from topologies.manifest import device_infos, link_infos
 from topologies.network.topology import Topology
 from topologies.planning.experiment import Experiment
 from topologies.reporting.charts.device_ways import drawn_links
+from topologies.running.live_networks.live_backlog import LiveBacklog
 from topologies.running.live_networks.scoreboard import Scoreboard
 from underlay.errors import InputError
 from underlay.faults import AnyFault, Crash
@@ -83,11 +84,13 @@ class LivePane:
         self._traffic = RecentTraffic(window_s)
         self._outages = world.state.down, world.state.cut
         self._scoreboard = Scoreboard(experiment)
+        self._backlog = LiveBacklog(experiment, world, self._scoreboard)
         world.trace.on_observation = self._scoreboard.on_record
         topology = experiment.topology
         self._shown = [name for name, role in topology.roles.items() if role != "storage"]
         self._moving = {name: track for name, track in _tracks(topology).items() if track.moves}
         self._marks = dict.fromkeys(experiment.brokers, "broker")
+        self._marks |= {route.worker: "worker" for route in experiment.work_routes.values()}
         for name, role in topology.roles.items():
             if role in ("hub", "relay") and f"{name}/{CACHING}" in world.endpoints:
                 self._marks[name] = "cache"
@@ -96,6 +99,7 @@ class LivePane:
         """Count the new records. The caller then clears the trace's `usage`."""
         self._traffic.add(self.world.trace.usage)
         self._scoreboard.advance(self.world.now)
+        self._backlog.update()
         # A window can be longer than an outage. The pane would then show only the paths from before it.
         outages = self.world.state.down, self.world.state.cut
         if outages != self._outages:
@@ -111,6 +115,7 @@ class LivePane:
             on_time=self._scoreboard.on_time,
             decided=self._scoreboard.decided,
             piles=self._scoreboard.piles(),
+            unstored=self._backlog.unstored(),
             flows=self._flows(),
             faulty={name: word for name in self._shown if (word := self._trouble(name))},
             cut=sorted({(min(pair), max(pair)) for pair in state.cut}),

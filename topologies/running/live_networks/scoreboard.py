@@ -6,12 +6,15 @@ made is missed too.
 
 Only the readings within their deadline are kept singly. Older ones are remembered as ranges of sequence
 numbers, so that a late arrival can leave its pile.
+
+A reading past its deadline is *late* while it may still arrive. It is *lost* when no copy of it is left, or
+when its sensor has skipped it.
 """
 
 from __future__ import annotations
 
 from collections import OrderedDict
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
 from edge.intervals import GAPS_MAX, Intervals
@@ -29,6 +32,7 @@ class _Reading:
     start_s: float
     """Its deadline runs from here."""
     awaited_at: set[str]
+    is_made: bool = False
 
 
 class _Source:
@@ -38,8 +42,6 @@ class _Source:
         self.due_times_s = due_times_s
         self.next_due_s = next(due_times_s)
         self.next_sequence = 0
-        self.first_counted = 0
-        """The first reading after the warm-up."""
         self.undecided: OrderedDict[int, _Reading] = OrderedDict()
         self.piled: set[int] = set()
         """The undecided readings that were made, and that the sink lacks."""
@@ -47,8 +49,12 @@ class _Source:
         """The number of readings that were made, are past their deadline, and that the sink lacks."""
         self.overdue = Intervals()
         """The readings that have ever counted as `late`."""
-        self.caught_up = Intervals()
-        """Those of them that have arrived since."""
+        self.settled = Intervals()
+        """Those of them that have arrived since, or are lost."""
+        self.unmade: set[int] = set()
+        """The readings that are past their deadline, and that the device may still make."""
+        self.last_made = -1
+        self.lost = 0
 
     def add_late(self, sequence: int) -> None:
         self.late += 1
@@ -56,10 +62,10 @@ class _Source:
         self.overdue.drop_lowest(GAPS_MAX)  # What is forgotten stays late, even if it arrives after all.
 
     def remove_late(self, sequence: int) -> None:
-        if sequence in self.overdue and sequence not in self.caught_up:
+        if sequence in self.overdue and sequence not in self.settled:
             self.late -= 1
-            self.caught_up.add(sequence)
-            self.caught_up.fill_gaps()
+            self.settled.add(sequence)
+            self.settled.fill_gaps()
 
 
 class Scoreboard:
@@ -80,8 +86,35 @@ class Scoreboard:
             self._sources[device] = _Source(map(clock.global_s, Sensors(sensors).due_times_s(device)))
 
     def piles(self) -> dict[str, tuple[int, int, int]]:
-        """See `PaneFrame.piles`. While the network runs, any reading may still arrive, so none is lost."""
-        return {device: (len(source.piled), source.late, 0) for device, source in self._sources.items()}
+        """See `PaneFrame.piles`."""
+        return {
+            device: (len(source.piled), source.late + len(source.unmade), source.lost)
+            for device, source in self._sources.items()
+        }
+
+    def lose_skipped(self, device: str, *, is_running: bool) -> None:
+        """Give up the overdue readings that a device will never make, which must have no work waiting.
+
+        Sensors that run have skipped those before their newest reading, and stopped ones skip all.
+        """
+        source = self._sources[device]
+        skipped = {number for number in source.unmade if number < source.last_made or not is_running}
+        source.unmade -= skipped
+        source.lost += len(skipped)
+
+    def lose_vanished(self, without_copy: Callable[[set[str]], set[str]]) -> None:
+        """Give up the late readings that no longer exist. `without_copy` chooses them from a set of ids."""
+        late = {
+            f"{device}:{number}": (source, number)
+            for device, source in self._sources.items()
+            for number in source.overdue.minus(source.settled)
+        }
+        if not late:
+            return
+        for id_ in sorted(without_copy(set(late))):
+            source, number = late[id_]
+            source.remove_late(number)
+            source.lost += 1
 
     def on_record(self, record: Record) -> None:
         """Take a `generated`, `delivered` or `finished` record. Readings from outside do not count."""
@@ -111,13 +144,13 @@ class Scoreboard:
                 if sequence in source.piled:
                     source.piled.remove(sequence)
                     source.add_late(sequence)
+                elif not reading.is_made:
+                    source.unmade.add(sequence)
 
     def _add_next(self, device: str) -> None:
         source = self._sources[device]
         if source.next_due_s >= self._warmup_s:
             source.undecided[source.next_sequence] = _Reading(source.next_due_s, self._subscribers - {device})
-        else:
-            source.first_counted += 1
         source.next_sequence += 1
         source.next_due_s = next(source.due_times_s)
 
@@ -125,12 +158,15 @@ class Scoreboard:
         source = self._sources[device]
         while source.next_sequence <= sequence:
             self._add_next(device)
+        source.last_made = max(source.last_made, sequence)
         reading = source.undecided.get(sequence)
         if reading is not None:
+            reading.is_made = True
             source.piled.add(sequence)
             if t_s < reading.start_s + PUNCTUAL_S:  # Otherwise the device's delay counts as latency.
                 reading.start_s = t_s
-        elif sequence >= source.first_counted:  # A paused device has made it after its deadline.
+        elif sequence in source.unmade:  # A paused device has made it after its deadline.
+            source.unmade.remove(sequence)
             source.add_late(sequence)
 
     def _on_delivered(self, source: _Source, sequence: int, subscriber: str, t_s: float) -> None:
