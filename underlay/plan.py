@@ -57,6 +57,9 @@ class NodePlan(msgspec.Struct, frozen=True):
     """Devices one hop away. While there is no route to one of them, this node's packets take that hop."""
     padded: bool = False
     """Whether its messages to other devices end with `underlay.encryption.PADDING`."""
+    stops_alone: bool = False
+    """Whether it can stop while the device's other nodes run. It must not use its store, and the nodes that
+    send to it must tolerate the loss of local messages."""
 
 
 class BindingHost(Protocol):
@@ -285,12 +288,12 @@ def merge_plans(*given: DevicePlan | None) -> DevicePlan:
 def providers(services: Iterable[str], plan: DevicePlan) -> tuple[str, ...]:
     """Return the parts of a device that must stop for these services to stop.
 
-    The parts are names of programs and bindings, and `NODES` for the process of all nodes.
+    The parts are names of programs, bindings and nodes, and `NODES` for the process of all nodes.
 
-    A node cannot stop alone, because the nodes of a device rely on local messages never being lost.
+    Most nodes cannot stop alone, because the nodes of a device rely on local messages never being lost.
     """
-    # Map each name to what must stop: the shared process for a node, and a binding by itself.
-    parts = {node.name: NODES for node in plan.nodes}
+    # Map each name to what must stop.
+    parts = {node.name: node.name if node.stops_alone else NODES for node in plan.nodes}
     parts |= {binding.name: binding.name for binding in plan.bindings}
     programs = [program.name for program in plan.programs]
     to_stop: list[str] = []

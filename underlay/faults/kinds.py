@@ -346,7 +346,7 @@ class ServiceFault(DeviceFault, frozen=True):
     service: Annotated[
         str,
         Key(
-            "broker, gateway, name-server, nodes, or a program",
+            "broker, gateway, name-server, worker, nodes, or a program",
             Meta(min_length=1, max_length=100),
             '"broker"',
         ),

@@ -193,6 +193,11 @@ class DeviceLoop:
             self._turn_due = True
             self.loop.call_soon(self._turn)
 
+    def cancel_calls(self, node: str) -> None:
+        """Drop the node's queued calls and its timers."""
+        self._inbox = deque(call for call in self._inbox if call[0] != node)
+        self.timers.cancel_if(lambda key: isinstance(key, tuple) and key[0] == node)
+
     def send(self, store: NodeStore, action: Callable[..., None], *arguments: Any) -> None:
         """Do `action` at the end of this turn, after the commit if anything was written to `store` in it."""
         if store.dirty:

@@ -30,8 +30,8 @@ class Driver(DeviceLoop):
         for host in self.hosts.values():
             await host.engine.start(host)
 
-    def stop_bindings(self, names: tuple[str, ...]) -> None:
-        """Close these bindings, and start the others again."""
+    def keep_down(self, names: tuple[str, ...]) -> None:
+        """Stop these bindings and nodes, and start the others again."""
         # Each switch waits for the previous one, so that they take effect in order.
         earlier = self._switching
 
@@ -41,6 +41,8 @@ class Driver(DeviceLoop):
                     await earlier
                 for name, host in self.hosts.items():
                     await host.set_stopped(name in names)
+                for name, context in self.nodes.items():
+                    await context.set_stopped(context.plan.stops_alone and name in names)
             except Exception as error:
                 self.fail(error)
 

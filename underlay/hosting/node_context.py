@@ -23,7 +23,7 @@ from underlay.network import seeded
 from underlay.node import Address, Node, Timer, Work, address
 from underlay.plan import Binding, BindingPlan, NodePlan
 from underlay.security.node_access import DatagramGuard
-from underlay.tracing.trace import Event, Malformed
+from underlay.tracing.trace import Event, Malformed, NodeStarted
 
 
 class NodeContext:
@@ -48,6 +48,7 @@ class NodeContext:
         self._hosts = hosts
         self.switch: NetworkSwitch | None = None
         """Set by the device's process."""
+        self._stopped = False
         self._datagrams: Datagrams | None = None
         self._guard: DatagramGuard | None = None
         membership = incarnation.membership
@@ -171,14 +172,31 @@ class NodeContext:
         await self._streams.close()
         if self._datagrams is not None:
             self._datagrams.close()
+            self._datagrams = None
         if self._guard is not None:
             self._guard.close()
         if self._tls_datagrams is not None:
             self._tls_datagrams.close()
 
+    async def set_stopped(self, stopped: bool) -> None:
+        """End the node as if it were a killed process, or start a new one. See `NodePlan.stops_alone`."""
+        if stopped == self._stopped:
+            return
+        device_loop, name = self._device_loop, self.plan.name
+        self._stopped = stopped
+        if stopped:
+            await self.close()
+            device_loop.cancel_calls(name)
+        else:
+            self.node = self.plan.make()
+            device_loop.trace(NodeStarted(device_loop.incarnation.number), name)
+            device_loop.call(name, self.node.on_start, self)
+            await self.open()
+
     def deliver(self, sender: Address, message: Message) -> None:
         """Queue a message for the node."""
-        self._device_loop.call(self.plan.name, self.node.on_message, self, sender, message)
+        if not self._stopped:
+            self._device_loop.call(self.plan.name, self.node.on_message, self, sender, message)
 
     def on_timer(self, key: Timer, token: int) -> None:
         """Fire a due timer, unless an earlier handler of this turn has cancelled or moved it."""

@@ -119,8 +119,8 @@ class IdleInterfaces(msgspec.Struct, frozen=True, tag=True):
     names: tuple[str, ...]
 
 
-class StoppedBindings(msgspec.Struct, frozen=True, tag=True):
-    """Tells the device which of its bindings a fault keeps down."""
+class StoppedParts(msgspec.Struct, frozen=True, tag=True):
+    """Tells the device which of its bindings and nodes a fault keeps down."""
 
     names: tuple[str, ...]
 
@@ -144,7 +144,7 @@ class Stop(msgspec.Struct, frozen=True, tag=True):
 
 
 FromDevice = Ready | Failed | Associate | SetAwake | Woke
-Condition = DiskState | ClockState | SensorState | IdleInterfaces | StoppedBindings
+Condition = DiskState | ClockState | SensorState | IdleInterfaces | StoppedParts
 ToDevice = Go | Hops | Condition | Stop | NetworkUp | WakeAt
 
 
@@ -286,8 +286,8 @@ async def _serve(incarnation: Incarnation, channel: socket.socket, trace: TraceF
                 driver.sensor_faults = faults
             case IdleInterfaces(names):
                 driver.idle_interfaces = names
-            case StoppedBindings(names):
-                driver.stop_bindings(names)
+            case StoppedParts(names):
+                driver.keep_down(names)
             case WakeAt(due_s):
                 driver.timers.set(("wake",), max(0.0, due_s - monotonic()), report_wake_up, due_s)
             case Stop():

@@ -181,6 +181,7 @@ class Streams:
         for connection in list(self._all):
             connection.peer = None
             connection.reset()
+        self._live.clear()
 
     def accepted(self, connection: _Connection) -> None:
         """Register an incoming connection and wait for its hello."""

@@ -77,6 +77,10 @@ class Timers:
         """Cancel the timer, if it is set."""
         self._tokens.pop(key, None)
 
+    def cancel_if(self, matches: Callable[[Hashable], bool]) -> None:
+        """Cancel the timers whose keys match."""
+        self._tokens = {key: token for key, token in self._tokens.items() if not matches(key)}
+
     def take(self, key: Hashable, token: int) -> bool:
         """Consume an announced timer. Return False if it has been moved or cancelled since."""
         if self._tokens.get(key) != token:

@@ -1,8 +1,8 @@
 """Starts, stops and crashes the nodes of a simulated device.
 
 An *endpoint* is a node, or the model of a binding or program. Its `live` attribute is its running
-incarnation, or None (`incarnation`). A *provider* is a part that can stop alone: a program, a binding, or
-`NODES`, the process of all nodes (`underlay.plan.providers`).
+incarnation, or None (`incarnation`). A *provider* is a part that can stop alone: a program, a binding, a
+worker, or `NODES`, the process of all nodes (`underlay.plan.providers`).
 """
 
 from __future__ import annotations

@@ -59,7 +59,8 @@ def jobs_plan(
                 on_demand=coordinator_config.workers_on_demand,
                 near=hops.get(device, {}),
             )
-            nodes.append(NodePlan(WORKER, partial(Worker, connect, worker_config), PORTS[WORKER]))
+            make = partial(Worker, connect, worker_config)
+            nodes.append(NodePlan(WORKER, make, PORTS[WORKER], stops_alone=True))
         plans[device] = DevicePlan(tuple(nodes), (scratch_binding(),))
     return plans
 

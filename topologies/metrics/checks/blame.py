@@ -10,7 +10,7 @@ from topologies.metrics.failures.losses import DiskLoss, disk_losses
 from topologies.metrics.failures.outages import Outage
 from topologies.metrics.ledger.analysis import DeliveryAnalysis
 from topologies.metrics.ledger.blockages import blocks
-from topologies.metrics.ledger.outage_index import CUTS, Timeline
+from topologies.metrics.ledger.outage_index import CUTS, Timeline, is_stopped_worker
 from topologies.metrics.ledger.routes import Host, Leg
 from topologies.spec.validation.changes import Change
 
@@ -25,7 +25,7 @@ class Blame:
         self._trace = trace = analysis.trace
         self._routes = analysis.accounts.routes
         self._replication = analysis.storage.replication
-        self._outages = Timeline(analysis.outages)
+        self._outages = Timeline(outage for outage in analysis.outages if not is_stopped_worker(outage))
         self._losses = disk_losses(trace)
         self._hosts = {device.name for device in trace.manifest.devices if device.role == "storage"}
         self._storage = self._hosts | trace.manifest.sinks

@@ -16,6 +16,7 @@ from topologies.metrics.ledger.reachability import Reachability
 from topologies.metrics.network.roaming import Roaming
 from topologies.metrics.records.trace_data import TraceData
 from underlay.faults import KINDS, AnyFault, LoseDisk, RotDisk
+from underlay.faults.services import WORKER
 from underlay.faults.verb import Pair
 from underlay.support.intervals import gaps
 from underlay.tracing.trace import NODES
@@ -128,12 +129,19 @@ def stops(outage: Outage, process: str) -> bool:
     return outage.kind in ("crash", "pause")
 
 
+def is_stopped_worker(outage: Outage) -> bool:
+    """Such an outage concerns only jobs: no observation and no call to the store passes through a worker."""
+    return outage.kind == "stop-service" and outage.detail == WORKER
+
+
 def _effective(trace: TraceData, outages: Sequence[Outage]) -> Iterator[Outage]:
     failed_s: defaultdict[str, list[float]] = defaultdict(list)
     for death in trace.deaths:
         if death.cause == "disk-failed":
             failed_s[death.device].append(death.t_s)
     for outage in outages:
+        if is_stopped_worker(outage):
+            continue
         if outage.kind != "fail-disk":
             yield outage
             continue

@@ -43,7 +43,7 @@ from underlay.hosting.process import (
     Ready,
     SetAwake,
     Stop,
-    StoppedBindings,
+    StoppedParts,
     WakeAt,
     Woke,
 )
@@ -248,14 +248,14 @@ class Machine:
             self._nodes.send(condition)
 
     def keep_down(self, providers: tuple[str, ...]) -> None:
-        """Stop the listed processes and bindings, and restart those that are no longer listed.
+        """Stop the listed processes, bindings and nodes, and restart those that are no longer listed.
 
         `underlay.faults.services` defines the providers.
         """
         # A process that had died by itself stays down.
         released = [name for name in self._kept_down if name not in providers and name not in self.failures]
         self._kept_down = providers
-        self.set_condition(StoppedBindings(providers))
+        self.set_condition(StoppedParts(providers))
         for pidfd, name in list(self._pidfds.items()):
             if name in providers:
                 self._unwatch(pidfd)
