@@ -31,7 +31,7 @@ from topologies.formats import (
 )
 from underlay.wording import size
 
-REVISION = 21
+REVISION = 22
 """Raise it when a figure is added or corrected, so that stored summaries are computed again."""
 
 Better = Literal["more", "less"] | None
@@ -390,6 +390,13 @@ class Storage(Section, title="Storage tier"):
     tier_unavailable_s = Figure("tier.unavailable_s", SECONDS, "less", "time unavailable")
     """The total time of the stalls, including the time without a leader."""
     longest_stall_s = Figure("tier.longest_s", SECONDS, "less", "longest unavailability", column=False)
+
+
+class AllJobs(Section, title="All jobs"):
+    job_duration_s = Figure("job_duration_s", SECONDS, "less", "job duration")
+    """The longest time from a job's submission to its end. Empty if a job has no result."""
+    job_repeated_tasks = Figure("job_repeated_tasks", COUNT, "less", "repeated tasks")
+    """The map and reduce tasks that were started more than once."""
 
 
 class Jobs(Section, title="The first job, or the one with `on_the_way`"):

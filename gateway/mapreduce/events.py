@@ -35,6 +35,17 @@ class AttemptEnded(Event, frozen=True, tag="attempt-ended"):
     """`done`, or the error."""
 
 
+class AttemptDiscarded(Event, frozen=True, tag="attempt-discarded"):
+    """The coordinator gave up the output of a finished map attempt, or a reduce attempt that used it."""
+
+    job: str
+    """The job's id."""
+    kind: str
+    """`map` if the output is lost or unreachable. `reduce` if the map tasks must read their input again."""
+    task: int
+    worker: str
+
+
 class WorkerLost(Event, frozen=True, tag="worker-lost"):
     """A worker is considered dead, and its tasks are rescheduled."""
 

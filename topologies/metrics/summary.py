@@ -181,6 +181,8 @@ class Summary(msgspec.Struct, frozen=True, kw_only=True):
     """The messages of a user's protocol that never arrived because their addressee slept."""
     own_figures: dict[str, ProgramFigure] = {}
     """What the user's programs printed, by the name of the figure."""
+    job_duration_s: float | None = None
+    job_repeated_tasks: int | None = None
 
     @property
     def finished_ratio(self) -> float | None:
@@ -435,6 +437,8 @@ def summary_of(trace: TraceData) -> Summary:
         tier_cost=tier_cost(trace),
         ledger=analysis.ledger,
         job=trace.job,
+        job_duration_s=trace.job_records.longest_s if all(job.is_saved for job in trace.jobs) else None,
+        job_repeated_tasks=trace.job_records.repeated_tasks,
         routes_pending_until_s=pending_until_s(analysis),
         ongoing_since_s=ongoing_since_s,
         ongoing=ongoing_fates,

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Sequence
+from math import inf
 
 from topologies.metrics.ledger.analysis import DeliveryAnalysis
+from topologies.metrics.records.job_attempts import read_histories
 from topologies.metrics.records.trace_data import TraceData, has_end_record
 from topologies.reporting.answer.store import STORE_NAMES
+from topologies.reporting.charts.job_lanes import job_chart
 from topologies.reporting.charts.lanes import Chart, time_text
 from topologies.reporting.charts.store_lanes import StoreLanes
 from topologies.reporting.playback.axis import Axis
@@ -22,8 +25,7 @@ def store_charts(shown: Sequence[ShownRun], trace_bytes_max: float = TRACE_BYTES
     """
     by_kind: defaultdict[str, list[ShownRun]] = defaultdict(list)
     for run in shown:
-        is_small = (run.folder / "trace.jsonl").stat().st_size <= trace_bytes_max
-        if run.manifest.storage in STORE_NAMES and is_small and has_end_record(run.folder):
+        if run.manifest.storage in STORE_NAMES and _is_readable(run, trace_bytes_max):
             by_kind[run.manifest.storage].append(run)
     charts = []
     for kind, runs in by_kind.items():
@@ -33,13 +35,50 @@ def store_charts(shown: Sequence[ShownRun], trace_bytes_max: float = TRACE_BYTES
         title = f"The {STORE_NAMES[kind]} store over time"
         if len(runs) > 1:
             title += f" ({run.row.name}, seed {run.row.seed}; one of {len(runs)} runs)"
-        charts.append(_store_chart(run, title))
+        charts.append(_labelled(_store_chart(run, title), run))
     return charts
+
+
+def job_charts(
+    shown: Sequence[ShownRun], trace_bytes_max: float = TRACE_BYTES_MAX
+) -> list[tuple[str, Chart]]:
+    """The name and time line of each job of one run: the first of those that repeated the most tasks.
+
+    The same runs are passed over as in `store_charts`.
+    """
+    with_attempts = [run for run in shown if run.summary.job_repeated_tasks is not None]
+    runs = [run for run in with_attempts if _is_readable(run, trace_bytes_max)]
+    if not runs:
+        return []
+    run = max(runs, key=lambda run: run.summary.job_repeated_tasks or 0)
+    charts = []
+    for job in read_histories(run.folder):
+        title = f"The job {job.name} over time"
+        if len(runs) > 1:
+            title += f" ({run.row.name}, seed {run.row.seed}; one of {len(runs)} runs)"
+        chart = job_chart(title, job, run.manifest, run.summary.outages)
+        charts.append((job.name, _labelled(chart, run)))
+    return charts
+
+
+def _is_readable(run: ShownRun, trace_bytes_max: float) -> bool:
+    return (run.folder / "trace.jsonl").stat().st_size <= trace_bytes_max and has_end_record(run.folder)
 
 
 def _store_chart(run: ShownRun, title: str) -> Chart:
     end_s = run.manifest.duration_s
     store = StoreLanes(DeliveryAnalysis(TraceData.of(run.folder)))
+    axis = Axis(end_s, ((outage.start_s, outage.until(end_s)) for outage in run.summary.outages))
+    if not axis.stretched:
+        return Chart(title, store.lanes, 0.0, end_s, notes=store.notes)
+    stretch = f"The axis is uneven: the time around faults is {axis.stretch:.0f} times as wide."
+    times_s = [0, end_s, *(round(t_s) for period in (*axis.faults, *axis.stretched) for t_s in period)]
+    ticks = {t_s: time_text(t_s, end_s, 0) for t_s in times_s}
+    return Chart(title, store.lanes, 0.0, end_s, axis.share, [*store.notes, stretch], ticks)
+
+
+def _labelled(chart: Chart, run: ShownRun) -> Chart:
+    """The chart with the names that the user gave the devices."""
     labelled = labels_of([run]).in_text
     lanes = [
         lane._replace(
@@ -47,17 +86,13 @@ def _store_chart(run: ShownRun, title: str) -> Chart:
             spans=[span._replace(label=labelled(span.label)) for span in lane.spans],
             marks=[mark._replace(label=labelled(mark.label)) for mark in lane.marks],
         )
-        for lane in store.lanes
+        for lane in chart.lanes
     ]
-    axis = Axis(end_s, ((outage.start_s, outage.until(end_s)) for outage in run.summary.outages))
-    if not axis.stretched:
-        return Chart(title, lanes, 0.0, end_s, notes=store.notes)
-    stretch = f"The axis is uneven: the time around faults is {axis.stretch:.0f} times as wide."
-    times_s = [0, end_s, *(round(t_s) for period in (*axis.faults, *axis.stretched) for t_s in period)]
-    ticks = {t_s: time_text(t_s, end_s, 0) for t_s in times_s}
-    return Chart(title, lanes, 0.0, end_s, axis.share, [*store.notes, stretch], ticks)
+    return chart._replace(lanes=lanes, notes=list(map(labelled, chart.notes)))
 
 
 def printed_charts(shown: Sequence[ShownRun], figure: str | None) -> list[Chart]:
-    """The time lines that `--figure` names: `store`, or by default all. Empty for any other name."""
-    return store_charts(shown, float("inf")) if figure in ("store", None) else []
+    """The time lines that `--figure` names: `store`, `job`, or by default all. Empty for any other name."""
+    store = store_charts(shown, inf) if figure in ("store", None) else []
+    jobs = job_charts(shown, inf) if figure in ("job", None) else []
+    return store + [chart for _, chart in jobs]

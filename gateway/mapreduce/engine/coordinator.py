@@ -54,7 +54,14 @@ from gateway.mapreduce.engine.range_planning import plan_ranges, relocated
 from gateway.mapreduce.engine.schedule import Policy, RunningAttempt, Task, choose
 from gateway.mapreduce.engine.submission import INSPECTION_COST_S, Loaded, inspect_job, new_log_entry
 from gateway.mapreduce.engine.workers import WorkerRegistry, WorkerStatus
-from gateway.mapreduce.events import AttemptBegan, AttemptEnded, JobEnded, JobSubmitted, WorkerLost
+from gateway.mapreduce.events import (
+    AttemptBegan,
+    AttemptDiscarded,
+    AttemptEnded,
+    JobEnded,
+    JobSubmitted,
+    WorkerLost,
+)
 from gateway.mapreduce.inputs.splits import BadFile, StoreSplit
 from gateway.mapreduce.model.job import JobSource
 from kv.client import Client
@@ -359,7 +366,8 @@ class Coordinator(Node):
         ctx.reset_stream(worker)
         ctx.emit(WorkerLost(worker, why))
         for job in self._jobs.active:
-            job.on_worker_lost(worker, ctx.now)
+            for task in job.on_worker_lost(worker, ctx.now):
+                ctx.emit(AttemptDiscarded(job.id, task.kind, task.number, device_of(worker)))
 
     def _on_report(self, ctx: Context, worker: Address, report: MapDone | ReduceDone | Failed) -> None:
         job = self._jobs.get_active(report.attempt.job)
@@ -403,9 +411,12 @@ class Coordinator(Node):
         """Pass a map task's output on. Returns an error if the job fails, else an empty string."""
         if job.maps_completed:
             try:
-                self._stop_runs(ctx, job.review_maps(ctx.now))
+                reducers = job.review_maps(ctx.now)
             except BadFile as error:
                 return str(error)
+            self._stop_runs(ctx, reducers)
+            for run in reducers:
+                ctx.emit(AttemptDiscarded(job.id, "reduce", run.attempt.task, device_of(run.worker)))
         self._notify_reducers(ctx, job, number)
         return job.too_many_bad()
 
@@ -416,6 +427,7 @@ class Coordinator(Node):
         place = unreachable.place
         task = job.work.maps[place.task]
         if task.state == "completed" and task.done == place.attempt:
+            ctx.emit(AttemptDiscarded(job.id, task.kind, task.number, device_of(task.done_by)))
             job.lose_output(task, ctx.now)
             self._advance(ctx, job)
         elif task.state == "completed":

@@ -306,14 +306,19 @@ class JobRun:
             return f"{task.kind} task {task.number} failed {task.failures} times: {failed.reason}"
         return ""
 
-    def on_worker_lost(self, worker: Address, now: float) -> None:
-        """Reschedule a dead worker's running attempts, and its completed map tasks if still needed."""
+    def on_worker_lost(self, worker: Address, now: float) -> list[Task]:
+        """Reschedule a dead worker's running attempts, and its completed map tasks if still needed.
+
+        Returns those map tasks.
+        """
         for task, run in self.attempts_on(worker):
             self._end(task, run, now)
-        if not self.completed:
-            for task in self.work.maps:
-                if task.state == "completed" and task.done_by == worker:
-                    self.lose_output(task, now)
+        if self.completed:
+            return []
+        lost = [task for task in self.work.maps if task.state == "completed" and task.done_by == worker]
+        for task in lost:
+            self.lose_output(task, now)
+        return lost
 
     def lose_output(self, task: Task, now: float) -> None:
         """Reschedule a map task whose output is lost or unreachable."""

@@ -19,6 +19,7 @@ from birdhouse.run_inputs import with_run_exported, with_truth_exported
 from gateway.mapreduce.api import job_runs
 from gateway.mapreduce.executors import local
 from gateway.mapreduce.jobs import ready_made
+from tests.topologies.job_lanes import assert_lanes_have_the_counts
 from tests.topologies.laws.features import (
     ADDITIONS,
     CAMS,
@@ -220,16 +221,7 @@ def a_done_job_has_the_file_of_a_job_without_faults(case, runs):
     spec = case.spec()
     if "job" not in spec:
         return
-    patient = _with_long_cooldown(case)
-    worker = "store2" if "storage" in spec else "sink"
-    death = {
-        "name": "worker",
-        "kind": "crash",
-        "device": worker,
-        "when": {"event": "attempt-ended"},
-        "for_s": 6,
-    }
-    for run in map(runs.of, (spec, patient, merged(patient, {"fault": [death]}))):
+    for run in _runs_with_a_dying_worker(case, runs):
         (job,) = run.jobs
         file = run.folder / "job-hourly.csv"
         assert file.exists() == (job.state == "done")
@@ -241,6 +233,21 @@ def a_done_job_has_the_file_of_a_job_without_faults(case, runs):
         last_write_s = max(last_s.get("stored", 0), last_s.get("found-stored", 0))
         if 0 < last_write_s < last_s["job-submitted"] and not _loses_the_only_copy(spec):
             assert file.read_bytes().decode() == _local_job_csv(run)
+
+
+def the_lanes_of_a_job_have_its_counts(case, runs):
+    if "job" in case.spec():
+        for run in _runs_with_a_dying_worker(case, runs):
+            assert_lanes_have_the_counts(run)
+
+
+def _runs_with_a_dying_worker(case, runs):
+    """The case's run, one with time to recover, and those in which a worker's host or it alone dies."""
+    patient = _with_long_cooldown(case)
+    worker = "store2" if "storage" in patient else "sink"
+    death = {"name": "worker", "device": worker, "when": {"event": "attempt-ended"}, "for_s": 6}
+    deaths = (death | {"kind": "crash"}, death | {"kind": "stop-service", "service": "worker"})
+    return map(runs.of, (case.spec(), patient, *(merged(patient, {"fault": [death]}) for death in deaths)))
 
 
 def the_truth_differs_only_by_faults_and_losses(case, runs):
@@ -407,6 +414,7 @@ LAWS = (
     faults_break_no_promise,
     idle_and_late_faults_do_not_change_the_past,
     a_done_job_has_the_file_of_a_job_without_faults,
+    the_lanes_of_a_job_have_its_counts,
     the_truth_differs_only_by_faults_and_losses,
     blame_is_never_later,
     a_fault_that_matters_is_named,

@@ -20,6 +20,12 @@ from topologies.formats import run_time, seconds
 from topologies.metrics.clients.totals import StoreUse
 from topologies.metrics.failures.outages import Outage
 from topologies.metrics.impact.detours import Detour, Detours
+from topologies.metrics.impact.jobs_and_leaders import (
+    job_clause,
+    outages_during,
+    repeated_because_of,
+    takeover_clause,
+)
 from topologies.metrics.ledger.accounts import Miss
 from topologies.metrics.ledger.analysis import DeliveryAnalysis
 from topologies.metrics.ledger.blame import BlamedMiss
@@ -27,6 +33,8 @@ from topologies.metrics.ledger.causes import Finding
 from topologies.metrics.ledger.reasons import faults_of, main_finding
 from topologies.metrics.ledger.totals import Fates
 from topologies.metrics.records.faults import BegunFault
+from topologies.metrics.records.job_attempts import workers_of
+from topologies.metrics.records.roles import roles_of
 from underlay.faults import BadSensor, LoseDisk, RotDisk, inverse_of
 from underlay.support.intervals import Period, length, union
 from underlay.wording import abridged_list, counted, with_article
@@ -36,7 +44,7 @@ _RESTARTS = ("crash", "stop-service")
 
 
 class FaultCost(msgspec.Struct, frozen=True, kw_only=True):
-    """What all faults of one table are blamed for. Only `wrong_readings` includes the warm-up."""
+    """What all faults of one table are blamed for. Wrong readings, jobs and leaders cover the whole run."""
 
     table: str
     """Such as `fault[2]`. Empty if the trace names none, as for a fault from `birdhouse fault`."""
@@ -61,6 +69,10 @@ class FaultCost(msgspec.Struct, frozen=True, kw_only=True):
     forwarders: tuple[str, ...] = ()
     """The sensors that began to forward for others, in a network where none did before."""
     forwarded_for: tuple[str, ...] = ()
+    repeated_tasks: int = 0
+    """The tasks of jobs that ran again after they had hit an attempt."""
+    meanwhile: tuple[str, ...] = ()
+    """Clauses about the jobs that ran while they lasted, and the leaders that were replaced."""
 
     @property
     def name(self) -> str:
@@ -90,8 +102,10 @@ class FaultCost(msgspec.Struct, frozen=True, kw_only=True):
             costs.append(f"{seconds(self.clients_stalled_s)} of stalled client calls")
         if self.wrong_readings:
             costs.append(counted(self.wrong_readings, "wrong reading"))
+        if self.repeated_tasks:
+            costs.append(counted(self.repeated_tasks, "repeated task"))
         if not costs:
-            return self.why_harmless
+            return "; ".join((self.why_harmless, *self.meanwhile))
         parts = [f"blamed for {', '.join(costs)}"]
         if self.missed_undecided:
             parts.append("one run cannot tell its share of the backlog")
@@ -99,7 +113,7 @@ class FaultCost(msgspec.Struct, frozen=True, kw_only=True):
             parts.append(f"{self.missed_meanwhile:,} more missed meanwhile for other reasons")
         if self.forwarders:
             parts.append(forwarding([self]))
-        return "; ".join(parts)
+        return "; ".join((*parts, *self.meanwhile))
 
 
 def forwarding(costs: Sequence[FaultCost]) -> str:
@@ -146,6 +160,7 @@ class _Accountant:
         self._trace = analysis.trace
         self._has_clients = use.clients is not None
         self._groups = groups
+        self._roles = roles_of(self._trace)
         self._detours = Detours(analysis.accounts).around(analysis.outages)
         self._by_number: dict[int, _Group] = {}
         self._disk_damage: list[tuple[BegunFault, _Group]] = []
@@ -171,6 +186,7 @@ class _Accountant:
         faults = self._groups[group]
         effective = [begun for begun in faults if not begun.warning]
         detours = [detour for outage in self._outages[group] for detour in self._detours[outage]]
+        repeated_tasks, meanwhile = self._jobs_and_leaders(self._outages[group])
         cost = FaultCost(
             table=table,
             kind=kind,
@@ -185,16 +201,29 @@ class _Accountant:
             wrong_readings=self._wrong_readings(effective),
             forwarders=tuple(dict.fromkeys(name for detour in detours for name in detour.forwarders)),
             forwarded_for=tuple(dict.fromkeys(detour.source for detour in detours if detour.forwarders)),
+            repeated_tasks=repeated_tasks,
         )
         if cost.outcome:
-            return cost
+            return msgspec.structs.replace(cost, meanwhile=meanwhile)
         if effective:
             why = self._why_harmless(cost, effective, detours)
         elif faults:
             why = f"never took effect: {faults[0].warning}"
         else:
             why = f"never took effect, because {self._why_not_begun(table)}"
-        return msgspec.structs.replace(cost, why_harmless=why)
+        return msgspec.structs.replace(cost, why_harmless=why, meanwhile=meanwhile)
+
+    def _jobs_and_leaders(self, outages: Sequence[Outage]) -> tuple[int, tuple[str, ...]]:
+        """The values of `repeated_tasks` and `meanwhile`."""
+        repeated, clauses = 0, []
+        for job in self._trace.job_records.jobs.values():
+            during = outages_during(job, outages, workers_of(self._trace.manifest))
+            if during:
+                blamed = repeated_because_of(job, during)
+                repeated += blamed
+                clauses.append(job_clause(job, blamed))
+        takeovers = takeover_clause(self._roles, outages)
+        return repeated, (*clauses, takeovers) if takeovers else tuple(clauses)
 
     def _count_misses(self, misses: Iterable[BlamedMiss]) -> tuple[Counter[_Group], Counter[_Group]]:
         """The misses that each group caused, and the further ones that it may have caused."""

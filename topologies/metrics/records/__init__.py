@@ -5,7 +5,7 @@ To read something new, add a field to the topic's class, and a method marked wit
 - Which observations count? `observations`. When did they arrive? `deliveries`. Who asked for them? `viewers`.
 - Where were they on the way? `sightings`. Which copies were dropped or left? `copies`.
 - What proves that acknowledged data was kept? `custody`.
-- What did the store do? `storage`, `clients` and `roles`.
+- What did the store do? `storage`, `clients` and `roles`. Which worker ran which task? `job_attempts`.
 - What was sent? `traffic`, `flows`, `job_traffic` and `volumes`; on radios: `access` and `reception`.
 - How busy were the devices? `usage_series`, `energy` and `sleep`.
 - What failed? `faults`. What did a user's programs read and print? `programs`.

@@ -21,6 +21,7 @@ from topologies.metrics.records.deliveries import DeliveryRecords
 from topologies.metrics.records.energy import EnergyRecords
 from topologies.metrics.records.faults import FaultRecords
 from topologies.metrics.records.flows import FlowRecords
+from topologies.metrics.records.job_attempts import JobRecords
 from topologies.metrics.records.job_traffic import JobTraffic, main_job, read_job_traffic
 from topologies.metrics.records.observations import Counted, counted
 from topologies.metrics.records.programs import ProgramRecords
@@ -67,6 +68,7 @@ class TraceData(DeliveryRecords, StorageRecords, TrafficRecords, FaultRecords):
     flows: FlowRecords = field(default_factory=FlowRecords)
     sleep: SleepRecords = field(default_factory=SleepRecords)
     jobs: tuple[JobTraffic, ...] = ()
+    job_records: JobRecords = field(default_factory=JobRecords)
     copies: CopyRecords = field(default_factory=CopyRecords)
 
     def __post_init__(self) -> None:
@@ -96,6 +98,7 @@ class TraceData(DeliveryRecords, StorageRecords, TrafficRecords, FaultRecords):
             trace.clients,
             trace.copies,
             trace.flows,
+            trace.job_records,
             trace.programs,
             trace.sightings,
             trace.series,

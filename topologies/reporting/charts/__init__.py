@@ -9,6 +9,7 @@ The charts:
 - The network: `network_traffic` in a report, `network_plot` for `check --plot`, and `site_map` to scale
 - The store's time line: `store_lanes`
 - Moving devices and their handovers: `motion` and `roaming`
+- A job's time line: `job_lanes`
 - A job's result: `job_layout` chooses the columns, and `job_chart` draws them with `line_labels`
 - A sweep's curves and its map of the winner: `sweeps` in a page, `sweep_figure` in print, and `sweep_axes`
 - The bars of a question's picture: `bars`

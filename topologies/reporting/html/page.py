@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Iterable, Sequence
-from itertools import groupby
+from itertools import chain, groupby
 from os.path import relpath
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -43,7 +43,7 @@ from topologies.reporting.robustness import robustness_of
 from topologies.reporting.rows import Line, left_out, lines, without_batteries
 from topologies.reporting.shown_runs import ShownRun, cards_of_runs, labels_of, states_power
 from topologies.reporting.sweep import Sweep
-from topologies.reporting.time_lines import store_charts
+from topologies.reporting.time_lines import job_charts, store_charts
 from topologies.reporting.tuning import FOLDER, LIMIT, is_worth_tuning, tuning_of
 from topologies.reporting.verdicts import CHECK_TITLES, tally, unmet_expectations, worst_runs, worst_state
 from underlay.diagnostics import Diagnostic
@@ -124,8 +124,15 @@ def _time_lines(shown: Sequence[ShownRun]) -> Values:
     network_was_hit = any(run.row.facts.network_was_hit for run in shown)
     is_first = (was_hit and not network_was_hit) or is_about_storage(summaries)
     is_first |= without_sensors.applies(summaries)
+    jobs: dict[str, list[tuple[str, dict[str, str]]]] = {}
+    for n, (name, chart) in enumerate(job_charts(shown)):
+        jobs.setdefault(name, []).append((chart.title, chart.svgs(f"job-lanes{n}")))
+    costs = [cost for run in summaries for cost in run.fault_costs]
+    job_is_first = any(cost.repeated_tasks for cost in costs) and not any(cost.missed for cost in costs)
+    first_jobs = list(chain(*jobs.values())) if job_is_first else []
     return {
-        "first_lanes": store if is_first else [],
+        "first_lanes": first_jobs + (store if is_first else []),
+        "job_lanes": {} if job_is_first else jobs,
         "store_lanes": [] if is_first else store,
         "has_store_lanes": bool(store),
     }
