@@ -19,6 +19,7 @@ const PILE_SQUARES = 12;
 const ALL_LABELLED_MAX = 40;
 const LABEL_PX = 12;
 const LABEL_LETTERS_MAX = 16;
+const LABEL_ROUNDS = 4;
 const NUDGE_ROUNDS = 30;
 const MARGIN_PX = { side: 30, top: 38, bottom: 26 };
 
@@ -93,7 +94,8 @@ class PaneLayout {
     const bounds = [0, 1].map((axis) => points.reduce(
       ([low, high], point) => [Math.min(low, point[axis]), Math.max(high, point[axis])], [Infinity, -Infinity]));
     const spans = bounds.map(([low, high]) => high - low);
-    const wanted = 70 + 78 * Math.sqrt(site.devices.length);
+    const toScale = site.extent ? 110 + ((width - 2 * MARGIN_PX.side) * spans[1]) / spans[0] : Infinity;
+    const wanted = Math.min(toScale, 70 + 78 * Math.sqrt(site.devices.length));
     this.height = site.devices.length ? Math.round(spans[1] ? Math.min(wanted, 1.05 * width, 520) : 130) : 0;
     const room = [width - 2 * MARGIN_PX.side, this.height - MARGIN_PX.top - MARGIN_PX.bottom];
     let scales = spans.map((span, axis) => (span ? room[axis] / span : Infinity));
@@ -292,7 +294,15 @@ class Pane {
       [name, { x, y, width: 2 * radius, height: 2 * radius, crowned: Object.hasOwn(piles, name) }]));
     const sizes = new Map([...texts].map(([name, text]) =>
       [name, [(faulty.has(name) || marks.has(name) ? 0.7 : 0.58) * LABEL_PX * text.length, LABEL_PX]]));
-    this.#layers.labels.replaceChildren(...[...placeLabels(sizes, boxes, links, width)].map(([name, { x, y }]) => {
+    // In a crowd, a marked or faulty device keeps its label, at a greater distance.
+    let labels = placeLabels(sizes, boxes, links, width);
+    for (let round = 0; round < LABEL_ROUNDS; round++) {
+      const missing = [...marks.keys(), ...faulty.keys()].filter((name) => sizes.has(name) && !labels.has(name));
+      if (!missing.length) break;
+      for (const name of missing) boxes.get(name).height += LABEL_PX;
+      labels = placeLabels(sizes, boxes, links, width);
+    }
+    this.#layers.labels.replaceChildren(...[...labels].map(([name, { x, y }]) => {
       const label = svgElement("text", { x, y, class: faulty.has(name) ? "faulty" : marks.has(name) ? "marked" : "" });
       label.textContent = texts.get(name);
       return label;

@@ -33,9 +33,10 @@ def device_ways(manifest: Manifest, *, with_storage: bool = True) -> list[dict[s
         xs = [x for _, x, _ in points]
         ys = [y for _, _, y in points]
         span = max(max(xs) - min(xs), max(ys) - min(ys)) or 1.0
+        end = 0.5 / len(others)
         for n, name in enumerate(others):
             share = (n + 0.5) / len(others)
-            depth = 0.1 + share * (1 - share)  # greatest in the middle
+            depth = 0.1 + share * (1 - share) - end * (1 - end)  # 0.1 at both ends, and more between
             ways[name] = [(0.0, min(xs) + span * share, max(ys) + span * depth)]
     return [
         {

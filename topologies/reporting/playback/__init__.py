@@ -6,6 +6,7 @@ the runs of any release. The page holds a fixed number of *frames*, however long
 - Which runs are shown, and what does the page get? `section`
 - When is each frame, and where is time stretched? `axis`
 - What waits at each frame, what is the rate so far, and why? `backlog`
+- At which frame does it open? `opening`
 - Which hops carry readings? `traffic`
 - What does the time line show? `strip`
 

@@ -15,7 +15,7 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from math import inf
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 import numpy as np
 
@@ -25,6 +25,9 @@ from topologies.metrics.ledger.analysis import DeliveryAnalysis
 from topologies.metrics.ledger.causes import Finding
 from topologies.metrics.ledger.reasons import clause, faults_of, grouped
 from topologies.reporting.playback.axis import STEPS, Axis
+
+if TYPE_CHECKING:
+    from numpy.typing import NDArray
 
 _NEVER_ARRIVES = ("lost", "no_path", "never_made")
 
@@ -42,9 +45,7 @@ class Backlog:
         self.on_time = axis.count(np.minimum(pairs.arrived_s[pairs.on_time], self._end_s), inf)
         weights = np.array([miss.pairs for miss in self._misses], np.int64)
         self.decided = self.on_time + axis.count([*map(self._expired_s, self._misses)], inf, weights)
-        self.harm = axis.count(
-            [miss.due_s for miss in self._misses], [*map(self._harm_ends_s, self._misses)], weights
-        )
+        self.harm = self._harm(self._misses)
         """The misses that are in progress: from the due time until the pair arrives or its faults end."""
         trace = analysis.trace
         lost_s = lost_observations(trace) or {}
@@ -59,6 +60,7 @@ class Backlog:
                 self._lost_in_storage.append(miss._replace(due_s=lost_s[miss.id], arrived_s=lost_s[miss.id]))
             else:
                 self._stored_late.append(miss._replace(due_s=given_s[miss.id]))
+        self.storage_harm = self._harm(self._stored_late)
 
     def piles(self) -> dict[str, list[list[int]]]:
         """By source: the pairs that wait within their deadline, that are past it, and that never arrive."""
@@ -143,6 +145,11 @@ class Backlog:
         """When a miss stops waiting."""
         ends_s = self._expired_s(miss) if miss.fate in _NEVER_ARRIVES else miss.arrived_s
         return max(ends_s, self._explained_s(miss))
+
+    def _harm(self, misses: Sequence[Miss]) -> NDArray[np.int64]:
+        starts_s = [miss.due_s for miss in misses]
+        weights = np.array([miss.pairs for miss in misses], np.int64)
+        return self._axis.count(starts_s, [*map(self._harm_ends_s, misses)], weights)
 
     def _harm_ends_s(self, miss: Miss) -> float:
         faults = faults_of(miss.finding)

@@ -32,6 +32,7 @@ class Pane(msgspec.Struct, kw_only=True):
 
     name: str
     marks: dict[str, str]
+    """The brokers, caches and workers."""
     faults: list[Fault]
     """In order of time."""
     notes: list[str]
@@ -68,4 +69,6 @@ class Playback(msgspec.Struct, kw_only=True):
     """The index of the window over which traffic is averaged."""
     opening: int
     """The frame at which the page opens."""
+    lead_in: int
+    """The frame at which the first Play starts."""
     panes: list[Pane]

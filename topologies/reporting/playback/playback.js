@@ -24,6 +24,7 @@ const site = {
 };
 const panes = new Panes(root.querySelector(".stage"));
 let playing = null; // the frame and the time at which playing began
+let isAtOpening = true; // until the reader plays or seeks
 
 function frameOf(pane, n) {
   const t = data.times_s[n];
@@ -60,7 +61,8 @@ function showFrame(n) {
 }
 
 function setPlaying(shouldPlay) {
-  const frame = slider.valueAsNumber < lastFrame ? slider.valueAsNumber : 0;
+  const frame = isAtOpening ? data.lead_in : slider.valueAsNumber % lastFrame;
+  isAtOpening = false;
   playing = shouldPlay ? { frame, ms: performance.now() } : null;
   button.textContent = shouldPlay ? "Pause" : "Play";
   if (shouldPlay) advance(playing);

@@ -24,9 +24,10 @@ from topologies.metrics.ledger.outage_index import CUTTING_FAULTS
 from topologies.metrics.records.trace_data import TraceData
 from topologies.reporting.charts.device_ways import device_ways, drawn_links, hit_by
 from topologies.reporting.playback import strip
-from topologies.reporting.playback.axis import STEPS, Axis
+from topologies.reporting.playback.axis import Axis
 from topologies.reporting.playback.backlog import Backlog
 from topologies.reporting.playback.model import LEVELS, Device, Fault, Pane, Playback
+from topologies.reporting.playback.opening import opening_frames
 from topologies.reporting.playback.traffic import Traffic, window_edges_s
 from topologies.reporting.shown_runs import ShownRun, labels_of
 from underlay.faults.verb import Pair
@@ -89,9 +90,16 @@ def playback_section(shown: Sequence[ShownRun]) -> Section | None:
     )
     if not data.devices:
         notes.append(f"Maps are drawn for up to {MAPPED_DEVICES_MAX} devices.")
-    elif any(pane.on_time[-1] and not pane.flows for pane in data.panes):
+    elif any(
+        not pane.flows and _sent_readings(run, pane) for run, pane in zip(runs, data.panes, strict=True)
+    ):
         notes.append("Traffic is not drawn where the run could not tell which packets carry readings.")
     return Section(notes, data, axis)
+
+
+def _sent_readings(run: ShownRun, pane: Pane) -> bool:
+    """Readings can be on time without any traffic, if their sensors process them."""
+    return bool(pane.on_time[-1] and run.summary.row.get("bytes_on_air"))
 
 
 def _fault_list(run: ShownRun) -> list[str]:
@@ -150,7 +158,7 @@ def _playback(runs: Sequence[ShownRun], axis: Axis) -> Playback | None:
     period_s = max((min(periods_s) for periods_s in manifest.periods_s.values() if periods_s), default=0.0)
     # Traffic is drawn between the present positions, so its window must be short if devices move.
     edges_s = np.array(window_edges_s(axis, 0.0 if moving else period_s))
-    panes, harms, rates = [], [], []
+    panes, backlogs, rates = [], [], []
     for run in runs:
         traffic = Traffic()
         trace = TraceData.of(run.folder, traffic)
@@ -158,7 +166,7 @@ def _playback(runs: Sequence[ShownRun], axis: Axis) -> Playback | None:
             return None
         backlog = Backlog(DeliveryAnalysis(trace), axis)
         panes.append(_pane(run, trace, backlog, axis, links, has_map=bool(devices)))
-        harms.append(backlog.harm)
+        backlogs.append(backlog)
         rates.append(traffic.rates(trace, edges_s) if devices else {})
     every_rate = np.concatenate([[0.0], *(series for by_hop in rates for series in by_hop.values())])
     full_rate = np.quantile(every_rate[every_rate > 0], _FULL_WIDTH_QUANTILE) if every_rate.any() else 1.0
@@ -167,6 +175,7 @@ def _playback(runs: Sequence[ShownRun], axis: Axis) -> Playback | None:
             levels = np.ceil(LEVELS * np.sqrt(np.clip(series.round(9) / full_rate, 0, 1)))
             pane.flows.append((sender, addressee, levels.astype(int).tolist()))
     digits = 1 if np.diff(axis.times_s).min() < 1 else 0
+    opening, lead_in = opening_frames(backlogs, axis)
     return Playback(
         devices=devices,
         links=links,
@@ -176,20 +185,10 @@ def _playback(runs: Sequence[ShownRun], axis: Axis) -> Playback | None:
         times_s=axis.times_s.tolist(),
         clock=[run_time(t_s, digits) for t_s in axis.times_s.tolist()],
         windows=np.searchsorted(edges_s[1:-1], axis.times_s, side="right").tolist(),
-        opening=_opening(np.array(harms)),
+        opening=opening,
+        lead_in=lead_in,
         panes=panes,
     )
-
-
-def _opening(harms: np.ndarray[tuple[int, int], np.dtype[np.int64]]) -> int:
-    """The frame at which the architectures' misses differ most, or else at which there are most.
-
-    A miss counts only while its cause lasts. Otherwise a backlog could peak under a later, harmless fault.
-    """
-    for measure in (np.ptp(harms, axis=0), harms.max(axis=0)):
-        if measure.any():
-            return STEPS - int(np.argmax(measure[::-1]))
-    return STEPS // 2
 
 
 def _pane(
@@ -202,10 +201,9 @@ def _pane(
         connections = trace.sleep.connections.get(name, [])
         awake = axis.count([each.woke_s for each in connections], [each.slept_s for each in connections])
         asleep[name] = (awake == 0).astype(int).tolist()
-    brokers = trace.schedule.star_brokers(trace.manifest) if trace.schedule.architecture == "star" else ()
     return Pane(
         name=run.row.name if run.row.settings else run.name,
-        marks=dict.fromkeys(brokers, "broker"),
+        marks=_marks(trace),
         faults=list(_faults(trace.manifest, run.summary.outages, links)),
         notes=[labelled(_in_force(run.summary.outages, t_s)) for t_s in axis.times_s.tolist()],
         on_time=backlog.on_time.tolist(),
@@ -215,6 +213,17 @@ def _pane(
         unstored={trace.manifest.sink: backlog.unstored()},
         asleep=asleep,
     )
+
+
+def _marks(trace: TraceData) -> dict[str, str]:
+    schedule, manifest = trace.schedule, trace.manifest
+    if schedule.architecture == "star":
+        return dict.fromkeys(schedule.star_brokers(manifest), "broker")
+    if schedule.architecture == "caching":
+        return {
+            each.name: "cache" for each in manifest.devices if each.role in ("hub", "relay") and each.forwards
+        }
+    return {worker: "worker" for worker, _ in schedule.work_routes.values()}
 
 
 def _in_force(outages: Iterable[Outage], t_s: float) -> str:

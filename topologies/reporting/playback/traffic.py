@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections import defaultdict
 from typing import TYPE_CHECKING
 
+import msgspec
 import numpy as np
 
+from gateway.ingest.http.clients.traffic import UsageRecord, UsageSplitter
 from topologies.metrics.records import reads
 from topologies.metrics.records.trace_data import TraceData
 from topologies.reporting.playback.axis import Axis
@@ -40,18 +42,13 @@ class Traffic:
     def __init__(self) -> None:
         self._bytes: defaultdict[Pair, defaultdict[int, float]] = defaultdict(lambda: defaultdict(float))
         """By sender and addressee, and by the end of the interval."""
+        self._splitter = UsageSplitter()
 
     @reads("link-usage")
     def _on_link_usage(self, record: Record) -> None:
-        """A trace of 0.9.0 or earlier has only the addressees of all packets, which then serve for both."""
-        data_bytes = record.get("data_bytes")
-        if data_bytes:
-            shares = (
-                record.get("addressed_data_bytes") or record.get("addressed_bytes") or {record["target"]: 1}
-            )
-            whole = sum(shares.values())
-            for addressee, share in shares.items():
-                self._bytes[record["source"], addressee][round(record["t"])] += data_bytes * share / whole
+        for hop, traffic in self._splitter.split(msgspec.convert(record, UsageRecord)):
+            if traffic.data_bytes:
+                self._bytes[hop][round(record["t"])] += traffic.data_bytes
 
     def rates(self, trace: TraceData, edges_s: NDArray[np.float64]) -> dict[Pair, NDArray[np.float64]]:
         """Bytes per second in each window. The bytes of an interval are spread evenly over it."""

@@ -1,4 +1,4 @@
-"""Turns the trace's `link-usage` records into recent rates, by sender and addressee.
+"""Turns the trace's `link-usage` records into traffic by sender and addressee, and into recent rates.
 
 A record of a channel has only the sender's total. It is split in proportion to `addressed_bytes`.
 """
@@ -6,7 +6,7 @@ A record of a channel has only the sender's total. It is split in proportion to 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from math import ceil, floor, inf
 
@@ -35,7 +35,7 @@ class Traffic:
         self.lost += other.lost * factor
 
 
-class _Record(msgspec.Struct):
+class UsageRecord(msgspec.Struct):
     t: float
     event: str
     link: str = ""
@@ -50,43 +50,19 @@ class _Record(msgspec.Struct):
     addressed_data_bytes: dict[str, int] | None = None
 
 
-class RecentTraffic:
-    """The traffic of the last `window_s`. It is summed in buckets, so a long window needs no more memory."""
+class UsageSplitter:
+    """Splits the records of one trace, which it must get in order. The report's playback uses it too."""
 
-    def __init__(self, window_s: float) -> None:
-        self._window_s = window_s
-        self._bucket_count = min(_BUCKETS_MAX, ceil(window_s))
-        self._bucket_s = window_s / self._bucket_count
-        self._buckets: dict[int, defaultdict[Direction, Traffic]] = {}
+    def __init__(self) -> None:
         self._in_the_air: dict[tuple[str, str], tuple[float, Traffic]] = {}
         """By channel and sender: frames whose addressee is in a later record, and when they began."""
 
-    def add(self, lines: Iterable[bytes]) -> None:
-        """Take new lines of a trace. Lines of other events are ignored."""
-        for line in lines:
-            try:
-                record = _decoder.decode(line)
-            except msgspec.DecodeError:
-                continue
-            if record.event == "link-usage":
-                self._add_record(record)
-
-    def rates(self, now_s: float) -> defaultdict[Direction, Traffic]:
-        """The amounts per second, over the newest window of complete buckets."""
-        newest = floor(now_s / self._bucket_s)
-        rates = defaultdict[Direction, Traffic](Traffic)
-        for number, bucket in self._buckets.items():
-            if newest - self._bucket_count < number <= newest:
-                for direction, traffic in bucket.items():
-                    rates[direction].add(traffic, 1 / self._window_s)
-        return rates
-
-    def _add_record(self, record: _Record) -> None:
-        bucket = self._bucket_at(record.t)
+    def split(self, record: UsageRecord) -> Iterator[tuple[Direction, Traffic]]:
+        """The parts of a record's traffic. A direction can have several."""
         sent = Traffic(record.bytes_on_air, record.data_bytes)
-        bucket[record.source, record.target].lost += record.lost + record.queue_dropped + record.cut
+        yield (record.source, record.target), Traffic(lost=record.lost + record.queue_dropped + record.cut)
         if record.addressed_bytes is None:
-            bucket[record.source, record.target].add(sent)
+            yield (record.source, record.target), sent
             return
         # A frame's bytes are counted when it begins, and its addressee when it ends. With LoRa, that is
         # often in the next record. A frame that nobody could receive never gets an addressee.
@@ -99,9 +75,43 @@ class RecentTraffic:
             self._in_the_air[record.link, record.source] = began_s, sent
             return
         for addressee, share in _shares(record.addressed_bytes):
-            bucket[record.source, addressee].size_bytes += share * sent.size_bytes
+            yield (record.source, addressee), Traffic(size_bytes=share * sent.size_bytes)
+        # A trace of 0.9.0 or earlier has only the addressees of all packets.
         for addressee, share in _shares(record.addressed_data_bytes or record.addressed_bytes):
-            bucket[record.source, addressee].data_bytes += share * sent.data_bytes
+            yield (record.source, addressee), Traffic(data_bytes=share * sent.data_bytes)
+
+
+class RecentTraffic:
+    """The traffic of the last `window_s`. It is summed in buckets, so a long window needs no more memory."""
+
+    def __init__(self, window_s: float) -> None:
+        self._window_s = window_s
+        self._bucket_count = min(_BUCKETS_MAX, ceil(window_s))
+        self._bucket_s = window_s / self._bucket_count
+        self._buckets: dict[int, defaultdict[Direction, Traffic]] = {}
+        self._splitter = UsageSplitter()
+
+    def add(self, lines: Iterable[bytes]) -> None:
+        """Take new lines of a trace. Lines of other events are ignored."""
+        for line in lines:
+            try:
+                record = _decoder.decode(line)
+            except msgspec.DecodeError:
+                continue
+            if record.event == "link-usage":
+                bucket = self._bucket_at(record.t)
+                for direction, traffic in self._splitter.split(record):
+                    bucket[direction].add(traffic)
+
+    def rates(self, now_s: float) -> defaultdict[Direction, Traffic]:
+        """The amounts per second, over the newest window of complete buckets."""
+        newest = floor(now_s / self._bucket_s)
+        rates = defaultdict[Direction, Traffic](Traffic)
+        for number, bucket in self._buckets.items():
+            if newest - self._bucket_count < number <= newest:
+                for direction, traffic in bucket.items():
+                    rates[direction].add(traffic, 1 / self._window_s)
+        return rates
 
     def _bucket_at(self, t_s: float) -> defaultdict[Direction, Traffic]:
         number = ceil(t_s / self._bucket_s)
@@ -117,4 +127,4 @@ def _shares(amounts: dict[str, int]) -> list[tuple[str, float]]:
     return [(name, amount / total) for name, amount in amounts.items() if amount]
 
 
-_decoder = msgspec.json.Decoder(_Record)
+_decoder = msgspec.json.Decoder(UsageRecord)
