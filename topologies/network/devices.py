@@ -125,7 +125,10 @@ def placed(devices: Iterable[Device], tracks: Mapping[str, Track], spec: Spec) -
     if others:
         # Shrink the map to make room for the row at the top.
         drawn = {name: (0.1 + 0.8 * x, 0.2 + 0.8 * y) for name, (x, y) in drawn.items()}
-        drawn |= {name: ((n + 0.5) / len(others), 0.05) for n, name in enumerate(others)}
+        # The row stays near a flat site, which would otherwise get only a strip of the map.
+        ys = [y for _, y in drawn.values()]
+        row_y = max(0.05, min(ys) - max(0.06, (max(ys) - min(ys)) / 3))
+        drawn |= {name: ((n + 0.5) / len(others), row_y) for n, name in enumerate(others)}
     placed_devices: list[Device] = []
     for device in with_tracks:
         x, y = drawn[device.name]

@@ -1,6 +1,8 @@
 """The playback shows what the trace has, at the time at which it happened."""
 
+import re
 import shutil
+from contextlib import closing, contextmanager
 from math import inf
 
 import pytest
@@ -38,6 +40,35 @@ DEPOT = LINE | {
     "architectures": ["star"],
     "storage": {"kind": "paxos", "hosts": 3},
     "fault": [{"kind": "crash", "devices": ["store1", "store2"], "at_s": 40, "for_s": 40}],
+}
+
+
+TRACTOR = {
+    "duration_s": "2h",
+    "network": {"shape": "custom", "hub": "yard"},
+    "channel": [{"name": "wifi", "profile": "wifi-good", "members": ["yard", "gate", "trough", "tractor"]}],
+    "sensor": [{"kind": "temperature", "period_s": 60}],
+    "device": [
+        {"devices": "yard", "position_m": [0, 0]},
+        {"devices": "gate", "position_m": [90, 0]},
+        {"devices": "trough", "position_m": [40, 60]},
+        {
+            "devices": "tractor",
+            "track": [[0, 10, -10], [1200, 10, -10], [1800, 600, 100], [4200, 700, -200], [4800, 10, -10]],
+        },
+    ],
+}
+VINEYARD = {
+    "duration_s": "2h",
+    "architectures": ["unconfirmed"],
+    "network": {"shape": "custom", "hub": "winery"},
+    "channel": [{"name": "air", "profile": "lorawan-sf12", "members": ["winery", "row1", "row2"]}],
+    "sensor": [{"kind": "moisture", "period_s": "15m"}],
+    "device": [
+        {"devices": "winery", "position_m": [0, 0], "height_m": 15},
+        {"devices": "row1", "position_m": [-1500, 200]},
+        {"devices": "row2", "position_m": [1500, -200]},
+    ],
 }
 
 
@@ -120,6 +151,60 @@ def test_what_waits_for_the_store_piles_up_at_the_sink(depot):
     assert pane.why[-1].startswith("Readings were not stored in time: ")
 
 
+def test_play_starts_shortly_before_the_fault(greenhouse, depot):
+    for comparison, start_s, end_s in ((greenhouse, START_S, END_S), (depot, 40, 80)):
+        data = section_of(comparison).data
+        assert 0.85 * start_s < data.times_s[data.lead_in] < start_s
+        assert 0.95 * end_s < data.times_s[data.opening] < end_s
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", [1, 2, 3, 4, 5])
+def test_a_tie_opens_with_equal_piles(seed, tmp_path):
+    data = section_of(compare(TRACTOR | {"seed": seed}, tmp_path / "runs")).data
+    late = [pane.piles["tractor"][1][data.opening] for pane in data.panes]
+    assert min(late) >= max(late) - 1 > 50
+    assert [pane.piles["tractor"][1][data.lead_in] for pane in data.panes] == [0, 0, 0]
+
+
+def test_brokers_and_caches_are_marked(greenhouse):
+    marks = [pane.marks for pane in section_of(greenhouse).data.panes]
+    assert marks == [{"shed": "broker"}, {"shed": "cache", "porch": "cache"}, {}]
+
+
+def test_workers_are_marked_and_one_that_sends_nothing_needs_no_note(tmp_path):
+    variants = {at: {"of": "offload", "options": {"at": at, "work_s": 0.1}} for at in ("sensor", "hub")}
+    spec = LINE | {"duration_s": 30, "architectures": list(variants), "variant": variants}
+    section = section_of(compare(spec, tmp_path / "runs"))
+    onboard, hub = section.data.panes
+    assert (onboard.marks, hub.marks) == (
+        dict.fromkeys(["cam1", "cam2", "cam3"], "worker"),
+        {"hub": "worker"},
+    )
+    assert onboard.flows == []
+    assert not any("Traffic is not drawn" in note for note in section.notes)
+
+
+def test_a_run_that_cannot_tell_readings_from_other_packets_says_so(greenhouse, tmp_path):
+    folder = shutil.copytree(greenhouse.runs[0].folder, tmp_path / "run")
+    trace = folder / "trace.jsonl"
+    trace.write_text(re.sub(r'"data_bytes":\d+', '"data_bytes":0', trace.read_text()))
+    assert playback.playback_section(shown_runs([folder])).notes[-1].startswith("Traffic is not drawn")
+
+
+def test_a_frame_that_spans_two_records_keeps_its_addressee(tmp_path):
+    (pane,) = section_of(compare(VINEYARD, tmp_path / "runs")).data.panes
+    assert {(a, b) for a, b, _ in pane.flows} == {("row1", "winery"), ("row2", "winery"), ("winery", "sink")}
+
+
+@pytest.mark.parametrize("spec", [TRACTOR, VINEYARD], ids=["moving", "flat"])
+def test_a_sink_without_a_position_leaves_most_of_the_map_to_the_site(spec, tmp_path):
+    data = section_of(compare(spec | {"architectures": ["unconfirmed"]}, tmp_path / "runs")).data
+    site = [y for device in data.devices if device.role != "sink" for _, _, y in device.way]
+    whole = [y for device in data.devices for _, _, y in device.way]
+    assert 0.6 < (max(site) - min(site)) / (max(whole) - min(whole)) < 1
+
+
 def test_only_the_hops_that_carry_readings_have_traffic(greenhouse):
     data = section_of(greenhouse).data
     star, caching, _ = data.panes
@@ -197,6 +282,11 @@ def test_names_stay_text(page):
     assert "<b>herbs" not in page.read_text()
 
 
+def test_the_headline_and_the_table_say_what_their_traffic_is(page):
+    assert "less traffic per delivery than gossip" in page.read_text()
+    assert "Monthly data is what one birdhouse sends and receives" in page.read_text()
+
+
 PANES = "[...document.querySelectorAll('.pane')].map((pane) => ({ ...pane.dataset, text: pane.innerText }))"
 SLIDER = "document.querySelector('#playback input')"
 
@@ -218,8 +308,12 @@ def test_it_plays_in_a_browser(page, greenhouse, width, tmp_path):
         assert {HOSTILE, "shed (broker) down"} <= set(titles)
 
         opening = browser.value(f"{SLIDER}.valueAsNumber")
+        # Play and Pause in one step, so that no time passes.
+        browser.value("[1, 2].forEach(() => document.querySelector('#playback button').click())")
+        lead_in = browser.value(f"{SLIDER}.valueAsNumber")
+        assert lead_in < STEPS * START_S / 3600 < opening
         browser.click("#playback button")
-        browser.wait(f"{SLIDER}.valueAsNumber > {opening + 10}")
+        browser.wait(f"{SLIDER}.valueAsNumber > {lead_in + 10}")
         browser.click("#playback button")
         assert browser.value("document.querySelector('#playback button').textContent") == "Play"
 
@@ -234,3 +328,43 @@ def test_it_plays_in_a_browser(page, greenhouse, width, tmp_path):
         assert browser.complaints == []
     finally:
         browser.close()
+
+
+@contextmanager
+def opened(comparison, folder):
+    """The report, in the window of a laptop with 1366 by 768 pixels."""
+    reporting.write([run.folder for run in comparison.runs], folder / "report.html")
+    with closing(Browser(folder)) as browser:
+        browser.look_like(1366, 625)
+        browser.open((folder / "report.html").as_uri())
+        browser.wait("document.querySelector('.pane[data-name]')")
+        yield browser
+        assert browser.complaints == []
+
+
+@pytest.mark.needs(*CHROMIUM)
+def test_a_low_window_shows_play_and_a_printed_page_has_three_panes_in_a_row(greenhouse, tmp_path):
+    with opened(greenhouse, tmp_path) as browser:
+        assert (
+            browser.value("document.querySelector('#playback button').getBoundingClientRect().bottom") < 625
+        )
+        browser.look_like(718, 1000)  # A4 without its margins
+        browser.call("Emulation.setEmulatedMedia", media="print")
+        tops = browser.value("[...document.querySelectorAll('.pane')].map((pane) => pane.offsetTop)")
+        assert tops == [tops[0]] * 3
+
+
+@pytest.mark.needs(*CHROMIUM)
+def test_a_pane_counts_and_draws_what_waits_for_the_store(depot, tmp_path):
+    with opened(depot, tmp_path) as browser:
+        (pane,) = browser.value(PANES)
+        assert re.search(r"\n\d\d not yet stored, \d\d of them late\nReadings are not stored", pane["text"])
+        assert browser.value("document.querySelector('.pane-piles .late').getAttribute('d')")
+
+
+@pytest.mark.needs(*CHROMIUM)
+def test_a_broker_in_a_crowd_keeps_its_label(tmp_path):
+    with opened(compare(TRACTOR, tmp_path / "runs"), tmp_path) as browser:
+        for frame in range(0, STEPS, 20):
+            browser.value(f"{SLIDER}.value = {frame}; {SLIDER}.dispatchEvent(new Event('input'))")
+            assert browser.value("document.querySelector('.pane .marked')?.textContent") == "yard (broker)"

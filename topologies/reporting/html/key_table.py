@@ -29,6 +29,10 @@ class KeyTable(NamedTuple):
     groups: dict[str, list[Line]]
     """The other rows, by their headings. The first heading may be empty."""
 
+    @property
+    def has_monthly_data(self) -> bool:
+        return any(row.key == Cost.mb_per_month.name for rows in self.groups.values() for row in rows)
+
 
 def key_table(
     rows: Sequence[Line], summaries: Sequence[Summary], k: int, *, power_is_stated: bool
