@@ -151,6 +151,17 @@ def test_what_waits_for_the_store_piles_up_at_the_sink(depot):
     assert pane.why[-1].startswith("Readings were not stored in time: ")
 
 
+def test_a_pane_s_sentence_speaks_of_late_readings_only_while_its_piles_have_some(greenhouse, depot):
+    star, stored = (section_of(comparison).data.panes[0] for comparison in (greenhouse, depot))
+    for pane, piles, now, soon in (
+        (star, star.piles, "Readings miss", "Readings will miss"),
+        (stored, stored.unstored, "Readings are not", "Readings will not be"),
+    ):
+        has_late = [any(pile[1][frame] for pile in piles.values()) for frame in range(STEPS + 1)]
+        assert [sentence.startswith(now) for sentence in pane.why] == has_late
+        assert pane.why[has_late.index(True) - 1].startswith(soon)
+
+
 def test_play_starts_shortly_before_the_fault(greenhouse, depot):
     for comparison, start_s, end_s in ((greenhouse, START_S, END_S), (depot, 40, 80)):
         data = section_of(comparison).data
@@ -282,8 +293,8 @@ def test_names_stay_text(page):
     assert "<b>herbs" not in page.read_text()
 
 
-def test_the_headline_and_the_table_say_what_their_traffic_is(page):
-    assert "less traffic per delivery than gossip" in page.read_text()
+def test_the_report_says_how_traffic_and_monthly_data_differ(page):
+    assert "“Traffic” means the bytes on air per delivery, of all devices." in page.read_text()
     assert "Monthly data is what one birdhouse sends and receives" in page.read_text()
 
 

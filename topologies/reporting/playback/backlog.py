@@ -106,8 +106,10 @@ class Backlog:
         kinds = map(self._reasons, (self._misses, self._stored_late, self._lost_in_storage))
         for decided, on_the_way, at_the_sink, in_storage in zip(self.decided, *kinds, strict=True):
             reasons = {
-                "miss the deadline": on_the_way.now,
-                "are not stored in time": at_the_sink.now,
+                "miss the deadline": on_the_way.now if on_the_way.is_late else "",
+                "are not stored in time": at_the_sink.now if at_the_sink.is_late else "",
+                "will miss the deadline": on_the_way.now,
+                "will not be stored in time": at_the_sink.now,
                 "missed the deadline": on_the_way.so_far,
                 "were lost in storage": in_storage.so_far,
                 "were not stored in time": at_the_sink.so_far,
@@ -124,6 +126,7 @@ class Backlog:
             for miss, first, last in zip(misses, firsts, lasts, strict=True):
                 begin[first].append((group, miss))
                 end[last].append((group, miss))
+        late = self._axis.count([*map(self._expired_s, all_misses)], [*map(self._settled_s, all_misses)])
         waiting, so_far = _Reasons(), _Reasons()
         for frame in range(STEPS + 1):
             for group, miss in begin[frame]:
@@ -131,7 +134,7 @@ class Backlog:
                 so_far.add(group, miss.finding, miss.pairs)
             for group, miss in end[frame]:
                 waiting.add(group, miss.finding, -miss.pairs)
-            yield _MainReason(waiting.main(), so_far.main())
+            yield _MainReason(waiting.main(), so_far.main(), is_late=late[frame] > 0)
 
     def _expired_s(self, miss: Miss) -> float:
         return min(miss.due_s + self._deadline_s, self._end_s)
@@ -163,6 +166,8 @@ class _MainReason(NamedTuple):
 
     now: str
     so_far: str
+    is_late: bool
+    """Whether any of the misses that wait now is past its deadline."""
 
 
 class _Reasons:
