@@ -151,10 +151,24 @@ def test_what_waits_for_the_store_piles_up_at_the_sink(depot):
     assert pane.why[-1].startswith("Readings were not stored in time: ")
 
 
+def test_what_storage_loses_is_a_cross_at_the_sink_from_then_on(tmp_path):
+    faults = [
+        {"kind": "crash", "device": "sink", "at_s": 60, "for_s": 1},
+        {"kind": "lose-disk", "device": "sink", "at_s": 60.5},
+    ]
+    comparison = compare(LINE | {"architectures": ["unconfirmed"], "fault": faults}, tmp_path / "runs")
+    data = section_of(comparison).data
+    (pane,) = data.panes
+    waiting, late, lost = pane.unstored["sink"]
+    assert (lost[frame_at(data, 59)], waiting[-1], late[-1]) == (0, 0, 0)
+    assert lost[-1] == sum(reason.count for reason in comparison.runs[0].summary.ledger.storage_reasons) > 70
+    assert pane.why[-1].startswith("Readings were lost in storage: ")
+
+
 def test_a_pane_s_sentence_speaks_of_late_readings_only_while_its_piles_have_some(greenhouse, depot):
     star, stored = (section_of(comparison).data.panes[0] for comparison in (greenhouse, depot))
     for pane, piles, now, soon in (
-        (star, star.piles, "Readings miss", "Readings will miss"),
+        (star, star.piles, "Readings miss ", "Readings will miss"),
         (stored, stored.unstored, "Readings are not", "Readings will not be"),
     ):
         has_late = [any(pile[1][frame] for pile in piles.values()) for frame in range(STEPS + 1)]

@@ -67,6 +67,12 @@ def test_the_rate_so_far_agrees_with_the_ledger_of_a_run(tmp_path, architecture,
     assert (frame.on_time, frame.decided) == (fates.on_time, fates.scheduled)
 
 
+def test_a_worker_is_marked():
+    variant = {"lodge": {"of": "offload", "options": {"at": "hub", "work_s": 1}}}
+    pane = pane_of(live_experiment(tomllib.loads(BEDS) | {"variant": variant}, "lodge"))
+    assert pane.frame().marks == {"hut": "worker"}
+
+
 @pytest.mark.experiment
 def test_a_pile_grows_in_an_outage_and_leaves_when_the_readings_arrive():
     pane = pane_of(live_experiment(tomllib.loads(BEDS) | {"fault": FAULTS}, "star"))
