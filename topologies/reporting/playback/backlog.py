@@ -110,8 +110,8 @@ class Backlog:
                 "are not stored in time": at_the_sink.now if at_the_sink.is_late else "",
                 "will miss the deadline": on_the_way.now,
                 "will not be stored in time": at_the_sink.now,
-                "missed the deadline": on_the_way.so_far,
                 "were lost in storage": in_storage.so_far,
+                "missed the deadline": on_the_way.so_far,
                 "were not stored in time": at_the_sink.so_far,
             }
             sentences = (f"Readings {words}: {reason}." for words, reason in reasons.items() if reason)
