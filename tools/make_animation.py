@@ -28,8 +28,8 @@ _SLIDER = "document.querySelector('#playback input')"
 _BOX = """(() => {
     const boxOf = (selector) => document.querySelector(selector).getBoundingClientRect();
     const [top, end] = ["#playback", "#playback .strip"].map(boxOf);
-    const [width, height] = [top.width + 16, end.bottom - top.y + 16];
-    return { x: top.x - 8, y: top.y + scrollY - 8, width, height, scale: 1 };
+    const [width, height] = [top.width + 16, end.bottom - top.y];
+    return { x: top.x - 8, y: top.y + scrollY, width, height, scale: 1 };
 })()"""
 
 
