@@ -8,6 +8,7 @@ module writes. Start at `api`, which builds the `Story` that `model` defines.
 - How is the recording of `kv test` read? `stages`
 - Which time and which entries are shown? `window` and `excerpt`
 - Who voted for a leader, and how long is each replica's log? `elections` and `progress`
+- Which messages belong to a move of shards, or to a job? `episodes`
 - How is it written? `page` as HTML, and `exports` as text, Mermaid or Perfetto
 - What does the command print without `--details`? `terminal` lays out what `essentials` chooses
 

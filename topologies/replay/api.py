@@ -16,10 +16,11 @@ from topologies.metrics.records.roles import roles_of
 from topologies.replay import excerpt as bounds
 from topologies.replay import exports
 from topologies.replay.elections import elections_of, is_of_a_round, with_votes
+from topologies.replay.episodes import episodes_of
 from topologies.replay.excerpt import Excerpt
 from topologies.replay.history import History
 from topologies.replay.messages import read_messages
-from topologies.replay.model import Election, Selection, Step, Story, Transmission
+from topologies.replay.model import Election, Episode, Selection, Step, Story, Transmission
 from topologies.replay.page import page
 from topologies.replay.progress import Progress
 from topologies.replay.recording import recording
@@ -172,7 +173,8 @@ def _story(run: Run, selection: Selection, say: Callable[[str], None], *, trust:
     shortened = False
     if is_long:
         selection, shortened = windowed(selection, history, chosen_election, due_s)
-    excerpt = _excerpt_of_steps(selection, chosen_election, history, manifest)
+    episodes = tuple(episodes_of(history, run.summary))
+    excerpt = _excerpt_of_steps(selection, chosen_election, episodes, history, manifest)
     window = (excerpt.from_s, excerpt.to_s) if is_long else (0.0, manifest.duration_s)
 
     rounds: list[Transmission] = []
@@ -210,6 +212,7 @@ def _story(run: Run, selection: Selection, say: Callable[[str], None], *, trust:
         abridged=len(entries) < excerpt.offered,
         terms=tuple(history.terms),
         elections=tuple(with_votes(election, rounds) for election in elections),
+        episodes=episodes,
         load=history.load,
         window=window,
         roles=roles_of(history.store),
@@ -219,10 +222,14 @@ def _story(run: Run, selection: Selection, say: Callable[[str], None], *, trust:
 
 
 def _excerpt_of_steps(
-    selection: Selection, election: Election | None, history: History, manifest: Manifest
+    selection: Selection,
+    election: Election | None,
+    episodes: Sequence[Episode],
+    history: History,
+    manifest: Manifest,
 ) -> Excerpt:
     """An excerpt that has the trace's steps, but no messages yet."""
-    anchors_s = [manifest.warmup_s]
+    anchors_s = [manifest.warmup_s, *(episode.start_s for episode in episodes)]
     anchors_s += [step.t_s - _LEAD_S for step in history.landmarks if step.kind != "repair"]
     excerpt = Excerpt(selection, election, manifest.duration_s, anchors_s, manifest.links)
     for step in _never_made(history.store.schedule.due, history):

@@ -75,12 +75,14 @@ function showKinds() {
 }
 
 function showCard() {
-  const { observation, key, election, device } = view.followed;
+  const { observation, key, election, episode, device } = view.followed;
   const steps = (kind) => view.concerned.filter((entry) => entry.kind === kind);
   const at = (entry) => `${labelOf(entry.devices[0])} at ${moment(entry.t, 3)}`;
   let [title, said] = [key ? `Key ${key}` : device ? `Device ${labelOf(device)}` : observation, []];
   if (election) {
     [title, said] = [`Election ${election}`, [...run.elections[election - 1].sentences]];
+  } else if (episode) {
+    [title, said] = [episode.title, [`${episode.text}.`]];
   } else if (observation) {
     const finished = steps("delivered").filter((entry) => entry.text.endsWith(" finished"));
     const delivered = steps("delivered").filter((entry) => !finished.includes(entry));
@@ -95,10 +97,11 @@ function showCard() {
       lost ? `${lost} of its messages never arrived.` : "",
     ];
   }
-  if (!view.concerned.length) said = [...(election ? said : []), "Nothing on this page matches."];
+  if (!view.concerned.length) said = [...(election || episode ? said : []), "Nothing on this page matches."];
   if (run.abridged && title && !run.is_store_test) {
     const [[flag, value]] = Object.entries(view.followed);
-    said.push(`Some messages may be left out; birdhouse replay --${flag} ${value} looks in the whole run.`);
+    const options = episode ? `--since ${episode.start_s} --until ${Math.ceil(episode.end_s)}` : `--${flag} ${value}`;
+    said.push(`Some messages may be left out; birdhouse replay ${options} looks in the whole run.`);
   }
   Object.assign($("#card"), { hidden: !title, className: election ? "vote" : "data" });
   const waited = (run.elections[election - 1]?.waiting ?? []).map((write) => write.observation).filter((id) => observations.has(id));
@@ -147,6 +150,7 @@ function listMoments() {
         + (voters.length ? `; ${listed(voters.map(labelOf), 4)} voted for it` : "")
         + (waiting.length ? `; ${waiting.length === 1 ? "a write" : `${waiting.length} writes`} waited` : ""),
     })),
+    ...run.episodes.map((episode) => ({ t: episode.start_s, tone: "data", title: episode.title, text: episode.text, followed: { episode } })),
     ...run.findings.map(({ subject, ...finding }) => ({
       ...finding, tone: "other",
       followed: observations.has(subject) ? { observation: subject } : subject.startsWith("obs:") ? { key: subject }

@@ -36,6 +36,7 @@ class History:
         made: when each observation was made.
         writes: by key.
         last_step_s: when each observation was last delivered, stored or dropped.
+        submitted_jobs, ended_jobs: the records, by job.
         store: the members, leaders and views of the storage tier.
         sent: the number of messages and of their bytes, by device.
         end_s, complete: the time of the last record, and whether that is the end of the run.
@@ -47,6 +48,8 @@ class History:
         self.terms: list[Term] = []
         self.writes: dict[str, Write] = {}
         self.last_step_s: dict[str, float] = {}
+        self.submitted_jobs: dict[str, Record] = {}
+        self.ended_jobs: dict[str, Record] = {}
         self._sleep = SleepRecords()
         self._usage_start_s: float | None = None
         self.store = StorageRecords(manifest, RunSchedule.read(folder) or RunSchedule())
@@ -117,6 +120,11 @@ class History:
     @reads("generated")
     def _on_generated(self, record: Record) -> None:
         self.made.setdefault(record["id"], record["t"])
+
+    @reads("job-submitted", "job-ended")
+    def _on_job(self, record: Record) -> None:
+        jobs = self.ended_jobs if record["event"] == "job-ended" else self.submitted_jobs
+        jobs.setdefault(record["job"], record)
 
     @reads("messages-sent")
     def _on_messages_sent(self, record: Record) -> None:

@@ -98,6 +98,20 @@ class Election(msgspec.Struct, frozen=True):
     sentences: tuple[str, ...] = ()
 
 
+class Episode(msgspec.Struct, frozen=True):
+    """A change of the store, or a job."""
+
+    title: Literal["Move", "Job"]
+    text: str
+    start_s: float
+    end_s: float
+    groups: tuple[str, ...] = ()
+    """The nodes of the store's groups."""
+    new_hosts: tuple[str, ...] = ()
+    """The hosts that replace others."""
+    job: str = ""
+
+
 class Load(msgspec.Struct, frozen=True):
     """Bytes on air in each interval of `interval_s`."""
 
@@ -179,6 +193,7 @@ class Story(Transcript, frozen=True, kw_only=True):
     """The time that the page covers."""
     awake: dict[str, list[tuple[float, float]]]
     """When each sleeping device was awake in that time."""
+    episodes: tuple[Episode, ...] = ()
     roles: dict[str, list[Role]] = {}
     progress: dict[Address, list[tuple[float, int]]] = {}
     """By replica, each time at which it reported another position in its log."""

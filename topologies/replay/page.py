@@ -10,6 +10,7 @@ import msgspec
 from gateway.dashboard import page_files
 from topologies.manifest import LinkInfo
 from topologies.metrics.failures.outages import Outage
+from topologies.replay.episodes import rows_of
 from topologies.replay.model import Election, Load, Selection, Step, Story, Term, Transmission
 from topologies.reporting.charts.device_ways import device_ways, hit_by
 from topologies.reporting.html.templates import render_page
@@ -43,6 +44,8 @@ class Scene(msgspec.Struct, frozen=True, kw_only=True):
     hosts: list[dict[str, Any]] = []
     terms: tuple[Term, ...] = ()
     elections: tuple[Election, ...] = ()
+    episodes: list[dict[str, Any]] = []
+    """Each has the `rows` of its messages in `entries`."""
     is_store_test: bool = False
     """A stage of `kv test` has no observations or known leaders, and `birdhouse replay` does not read it."""
 
@@ -73,6 +76,10 @@ def page(story: Story) -> str:
         hosts=list(_hosts(story)),
         terms=story.terms,
         elections=story.elections,
+        episodes=[
+            {**msgspec.structs.asdict(episode), "rows": rows_of(episode, story.entries)}
+            for episode in story.episodes
+        ],
         findings=list(_findings(story)),
         periods=story.periods,
         entries=story.entries,

@@ -27,12 +27,12 @@ const view = {
   concerned: entries, // the entries that concern `followed`
   rows: entries, // those of them that are not hidden
   at: -1, // the current row: the last one at or before `now`
-  followed: {}, // at most one of observation, key, election and device
+  followed: {}, // at most one of observation, key, election, episode and device
   hidden: new Set(), // classes of messages
 };
 
 /** The entries that concern `followed`, with the faults and changes of leader of their time. */
-function entriesOf({ observation, key, election, device }) {
+function entriesOf({ observation, key, election, episode, device }) {
   let wanted;
   if (observation) {
     wanted = (entry) => entry.observations.includes(observation);
@@ -46,6 +46,9 @@ function entriesOf({ observation, key, election, device }) {
     const inGroup = (entry) => [entry.sender, entry.to].some((address) => address.endsWith(`/${term.group}`));
     wanted = (entry) => start_s <= entry.t && entry.t <= end_s && (entry.message ? inGroup(entry)
       : entry.kind === "office" || (entry.kind === "stored" && waited.has(entry.observations[0])));
+  } else if (episode) {
+    const own = new Set(episode.rows.map((row) => entries[row]));
+    wanted = (entry) => own.has(entry);
   } else if (device) {
     wanted = (entry) => entry.devices.includes(device);
   } else {

@@ -135,6 +135,7 @@ class _Content:
             *notes(_degraded(runs), priority=5),
             *notes(_jobs(runs), priority=6),
             *notes(_storage_faults(runs), priority=6),
+            *notes(_changes(runs), priority=6),
         ]
 
     def lines(self) -> list[Text]:
@@ -471,6 +472,16 @@ def _storage_faults(runs: Sequence[ShownRun]) -> Iterable[str]:
     if first and all(labels == first for labels in others):
         noun = "fault" if len(first) == 1 else "faults"
         yield f"{noun} in storage: {listed(first, 3)}"
+
+
+def _changes(runs: Sequence[ShownRun]) -> Iterable[str]:
+    """The planned changes, if they are the same in all runs. The table has how long they took."""
+    first, *others = (
+        [f"{each.label} at {run_time(each.at_s)}" for each in changes.each] if changes else []
+        for changes in (run.summary.changes for run in runs)
+    )
+    if first and all(labels == first for labels in others):
+        yield f"{'change' if len(first) == 1 else 'changes'}: {listed(first, 3)}"
 
 
 def _by_delivery(contenders: Sequence[Contender]) -> list[int]:
