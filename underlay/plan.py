@@ -223,6 +223,8 @@ class Plan(msgspec.Struct, frozen=True):
     """Whether a real IP packet carries observations. The simulation uses `Message.carries_payload`."""
     aliases: Mapping[str, str] = {}
     """Devices by role (`hub`, `cache`), as host names and for faults injected while the network is up."""
+    spellings: Mapping[str, str] = {}
+    """Devices by the names that the user wrote, which the dashboard shows. Live faults accept them."""
     watcher: Watcher | None = None
     """Adds faults that depend on what happens in the run."""
     watched_texts: tuple[str, ...] = ()

@@ -15,7 +15,8 @@ state from `api.js` to each part of `index.html`.
 - Pictures: `gallery.js` shows one day, `days.js` finds the days, and `thumbnail.js` and `viewer.js` show one
 - Storage, routes and destinations: `tables.js`, `health.js` and `elections.js`
 - Jobs and events: `jobs.js` with `job-form.js`, and `log.js`
-- Shared: `dom.js`, `format.js`, `token.js`, and `armed.js` for buttons that ask for confirmation
+- Shared: `dom.js`, `format.js`, `token.js`, `names.js` for the devices' names as the user wrote them, and
+  `armed.js` for buttons that ask for confirmation
 """
 
 from __future__ import annotations

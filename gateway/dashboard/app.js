@@ -11,6 +11,7 @@ import { Health, showUnknownHealth } from "./health.js";
 import { Jobs } from "./jobs.js";
 import { Log } from "./log.js";
 import { NetworkMap, standing } from "./map.js";
+import { setLabels } from "./names.js";
 import { Pace } from "./pace.js";
 import { Panel } from "./panel.js";
 import { ArrivalRate } from "./rate.js";
@@ -61,6 +62,7 @@ function head(state) {
 
 function onState(state) {
   last = state;
+  setLabels(state.run?.labels);
   const view = state.health ? "service" : "emulated";
   set(document.body, "data-view", view);
   for (const part of views[view]) {

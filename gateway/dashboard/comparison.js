@@ -4,6 +4,7 @@
 import { inject } from "./api.js";
 import { byId, put } from "./dom.js";
 import { duration } from "./format.js";
+import { labelOf } from "./names.js";
 import { Panes } from "./pane.js";
 
 export class Comparison {
@@ -28,12 +29,12 @@ export class Comparison {
 
   #toggleDevice(device) {
     const fault = this.frames.some(({ faulty }) => faulty[device] === "down") ? "restart" : "crash";
-    this.#inject({ fault, device }, `${fault} ${device}`);
+    this.#inject({ fault, device }, `${fault} ${labelOf(device)}`);
   }
 
   #toggleLink(a, b) {
     const isCut = this.frames.some(({ cut }) => cut.some((ends) => ends.includes(a) && ends.includes(b)));
-    this.#inject({ fault: isCut ? "link-up" : "link-down", a, b }, `${isCut ? "restore" : "cut"} ${a} – ${b}`);
+    this.#inject({ fault: isCut ? "link-up" : "link-down", a, b }, `${isCut ? "restore" : "cut"} ${labelOf(a)} – ${labelOf(b)}`);
   }
 
   async #inject(fault, action) {

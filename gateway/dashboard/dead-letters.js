@@ -2,6 +2,7 @@
 
 import { Keyed, byId, make, put } from "./dom.js";
 import { counted } from "./format.js";
+import { labelOf } from "./names.js";
 import { LastMessage } from "./trouble.js";
 
 const senderOf = (letter) => letter.device || letter.topic || letter.sender || "unknown sender";
@@ -22,7 +23,7 @@ export class DeadLetters {
 
 function build(letter) {
   const [facts, reason, message] = [make("p", { class: "counts" }), make("p", { class: "reason" }), new LastMessage()];
-  return { node: make("li", {}, make("h3", {}, senderOf(letter)), facts, reason, message.node), facts, reason, message };
+  return { node: make("li", {}, make("h3", {}, labelOf(senderOf(letter))), facts, reason, message.node), facts, reason, message };
 }
 
 function show(part, letter, state) {

@@ -2,6 +2,7 @@
 
 import { byId, put, set } from "./dom.js";
 import { Gallery } from "./gallery.js";
+import { labelOf } from "./names.js";
 import { Readings } from "./readings.js";
 import { latestPicture, showAge } from "./tiles.js";
 
@@ -27,7 +28,7 @@ export class DevicePage {
   #open(name) {
     if (!this.name) this.overviewScroll = scrollY;
     this.name = name;
-    put(byId("h-device"), name ?? "");
+    put(byId("h-device"), labelOf(name) ?? "");
     byId("device").hidden = !name;
     set(document.body, "data-page", name ? "device" : null);
     if (name) byId("h-device").focus();

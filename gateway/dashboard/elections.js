@@ -2,6 +2,7 @@
 
 import { Keyed, byId, make, put } from "./dom.js";
 import { instant } from "./format.js";
+import { labelOf } from "./names.js";
 
 // What this kind of storage tier calls its leaders and their terms.
 export const wordsOf = (run) =>
@@ -21,8 +22,8 @@ export class Elections {
 }
 
 function build({ t, group, device, ballot, previous }, words) {
-  const after = previous === device ? " again" : previous ? `, after ${previous}` : "";
+  const after = previous === device ? " again" : previous ? `, after ${labelOf(previous)}` : "";
   const term = make("span", { class: "term" }, `(${words.term} ${ballot})`);
   const said = ` became ${words.leader} of ${group}${after} `;
-  return { node: make("li", {}, make("time", {}, instant(t)), " ", make("b", {}, device), said, term) };
+  return { node: make("li", {}, make("time", {}, instant(t)), " ", make("b", {}, labelOf(device)), said, term) };
 }

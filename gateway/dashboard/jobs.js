@@ -5,6 +5,7 @@ import { armedButton } from "./armed.js";
 import { Keyed, byId, factsIn, make, put, set } from "./dom.js";
 import { bytes, counted, duration, figures } from "./format.js";
 import { JobForm } from "./job-form.js";
+import { addressLabel, labelOf } from "./names.js";
 import { alerting, rows } from "./tables.js";
 import { askForToken } from "./token.js";
 
@@ -104,7 +105,7 @@ export class Jobs {
     byId("jobs-side").hidden = false;
     byId("jobs-sign-in").hidden = true;
     this.form.showJobs(told);
-    this.workers.show(Object.entries(workers));
+    this.workers.show(Object.entries(workers).map(([worker, status]) => [addressLabel(worker), status]));
     byId("job-workers-none").hidden = Object.keys(workers).length > 0;
     this.list.show(jobs, (job) => job.id);
     byId("job-list-none").hidden = jobs.length > 0;
@@ -272,7 +273,7 @@ function unitsRead(job) {
 function showTask(cells, task) {
   put(cells.task, `${task.kind} ${task.task}`);
   put(cells.state, task.state);
-  put(cells.worker, task.worker);
+  put(cells.worker, addressLabel(task.worker));
   put(cells.host, task.kind !== "map" || !task.worker ? "" : task.local ? "local host" : "remote host");
   put(cells.attempts, task.attempts);
   put(cells.backup, task.backup ? "yes" : "");
@@ -289,7 +290,7 @@ function fillTable(table, found, keyNames, units) {
   const title = (name) => (Object.hasOwn(units, name) && units[name] ? `${name} (${units[name]})` : name);
   const head = make("tr", {}, ...names.map((name) => cell("th", name, title(name), { scope: "col" })));
   const body = found.map((row) => make("tr", {}, ...names.map((name, i) => {
-    return cell(i ? "td" : "th", name, shown(row[name]), i ? {} : { scope: "row" });
+    return cell(i ? "td" : "th", name, shown(name === "device" ? labelOf(row[name]) : row[name]), i ? {} : { scope: "row" });
   })));
   table.replaceChildren(make("thead", {}, head), make("tbody", {}, ...body));
 }

@@ -3,7 +3,8 @@
 
 import { byId, make } from "./dom.js";
 import { instant } from "./format.js";
-import { linkKey, standing } from "./map.js";
+import { standing } from "./map.js";
+import { addressLabel, faultLabel, labelOf } from "./names.js";
 
 const SHOWN_MAX = 200;
 const EFFECT_S_MAX = 3;
@@ -53,7 +54,7 @@ export class Log {
       this.told.add(key);
       const subjects = subjectsOf(event.fault);
       if (this.known && subjects.length) this.expected.push({ event, subjects });
-      else this.say(event.t, event.fault ? injected(event) : event.text);
+      else this.say(event.t, event.fault ? injected(event) : event.text.replace(/^\w+(?=:)/, labelOf));
     }
     // Forget events that the gateway no longer reports.
     if (this.told.size > 4 * SHOWN_MAX) this.told = new Set(events.map(keyOf));
@@ -61,14 +62,14 @@ export class Log {
 }
 
 const keyOf = (event) => `${event.t} ${event.text}`;
-const injected = (event) => `${event.text}, injected`;
-const linkSubject = (link) => `Link ${JSON.parse(linkKey(link)).join(" – ")}`;
+const injected = (event) => `${faultLabel(event.text)}, injected`;
+const linkSubject = (link) => `Link ${[link.a, link.b].map(labelOf).join(" – ")}`;
 
 // Returns the keys of `noticed` that a fault may change. A link can be named in either direction.
 function subjectsOf(fault) {
   switch (fault?.fault) {
     case "crash": case "restart": case "pause": case "resume": case "empty-battery": case "recharge":
-      return [fault.device];
+      return [labelOf(fault.device)];
     case "link-down": case "link-up":
       return [linkSubject(fault), linkSubject({ a: fault.b, b: fault.a })];
     default:
@@ -80,12 +81,12 @@ function subjectsOf(fault) {
 function noticed(state) {
   const facts = new Map();
   for (const device of state.devices) {
-    facts.set(device.name, standing(device) === "failed" ? "has failed" : `is ${standing(device)}`);
+    facts.set(labelOf(device.name), standing(device) === "failed" ? "has failed" : `is ${standing(device)}`);
   }
   for (const link of state.links) facts.set(linkSubject(link), link.cut ? "is cut" : "is restored");
   for (const group of state.storage) {
-    facts.set(`Group ${group.name}`, group.leader ? `is led by ${group.leader}` : "has no known leader");
-    for (const replica of group.replicas) facts.set(`Replica ${replica.address}`, replica.answers ? "answers" : "is unreachable");
+    facts.set(`Group ${group.name}`, group.leader ? `is led by ${addressLabel(group.leader)}` : "has no known leader");
+    for (const replica of group.replicas) facts.set(`Replica ${addressLabel(replica.address)}`, replica.answers ? "answers" : "is unreachable");
   }
   for (const { name, trouble } of state.destinations) {
     facts.set(`Destination ${name}`, trouble ? `is failing: ${trouble}` : "is healthy");

@@ -7,6 +7,7 @@ import { bytes, counted } from "./format.js";
 import { places, rowsNeeded } from "./layout.js";
 import { CURVED_LINKS_MAX, pathAround } from "./link-paths.js";
 import { placeLabels, roomOnTheLeft } from "./map-labels.js";
+import { labelOf } from "./names.js";
 
 const LABELLED_MAX = 40;
 const LETTER_PX = 7.8;
@@ -103,7 +104,7 @@ export class NetworkMap {
     this.crowded = devices.length > LABELLED_MAX || this.width / Math.sqrt(devices.length) < 80;
     const named = devices.filter((device) => device.role !== "birdhouse");
     if (!this.crowded) named.push(...devices.filter((device) => device.role === "birdhouse"));
-    const sizes = new Map(named.map(({ name }) => [name, [name.length * LETTER_PX, LINE_PX]]));
+    const sizes = new Map(named.map(({ name }) => [name, [labelOf(name).length * LETTER_PX, LINE_PX]]));
     const widths = [...this.unit].map(([name, [x]]) => [x, sizes.get(name)?.[0] ?? 0]);
     const left = Math.max(MARGIN_PX, roomOnTheLeft(widths, width));
     this.at = new Map(
@@ -157,7 +158,7 @@ export class NetworkMap {
     set(part.carries, "stroke-width", width);
     set(part.loses, "stroke-width", state === "losing" ? Math.max(3, Number(width)).toFixed(1) : "0");
     set(part.node, "data-state", state);
-    set(part.node, "aria-label", `Link ${link.a} to ${link.b}, ${linkWords(link)}`);
+    set(part.node, "aria-label", `Link ${labelOf(link.a)} to ${labelOf(link.b)}, ${linkWords(link)}`);
   }
 
   #strokeWidth(bytesPerS) {
@@ -203,7 +204,7 @@ export class NetworkMap {
     const bars = draw("path", { class: "bars", d: `M-2.4 ${-arm}V${arm}M2.4 ${-arm}V${arm}` });
     const warning = draw("path", { class: "warning", d: `M0 ${-arm}V${arm - 3.6}M0 ${arm}v.1` });
     const label = draw("text", { "text-anchor": "middle" });
-    put(label, device.name);
+    put(label, labelOf(device.name));
     const crown = draw("path", { class: "crown", d: CROWN, transform: `translate(0 ${-radius - 3})` });
     const groups = draw("text", { class: "groups", "text-anchor": "middle", y: -radius - 18 });
     const node = this.#button("device", device.name, target, ring, beat, shape, cross, bars, warning, crown, label, groups);
@@ -226,7 +227,7 @@ export class NetworkMap {
     set(part.node, "data-leads", led || null);
     put(part.groups, led);
     const office = led && `, ${wordsOf(this.state.run).leader} of ${led}`;
-    set(part.node, "aria-label", `${device.name}, ${device.role}, ${state}${office}`);
+    set(part.node, "aria-label", `${labelOf(device.name)}, ${device.role}, ${state}${office}`);
     if (device.kept > part.kept) set(part.beat, "data-beat", (part.odd = !part.odd) ? "1" : "2");
     part.kept = device.kept;
   }

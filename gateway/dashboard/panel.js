@@ -6,6 +6,7 @@ import { Keyed, byId, factsIn, put, set } from "./dom.js";
 import { wordsOf } from "./elections.js";
 import { bytes, counted, duration, figures, kindName } from "./format.js";
 import { failures, ledBy, linkKey, linkState, linkWords, sends, standing } from "./map.js";
+import { faultLabel, labelOf } from "./names.js";
 import { SensorFault } from "./sensor-fault.js";
 
 export class Panel {
@@ -33,13 +34,13 @@ export class Panel {
     const subject = kind === "device" ? state.devices.find((d) => d.name === key) : state.links.find((l) => linkKey(l) === key);
     byId("panel-hint").hidden = true;
     if (!subject) return;
-    put(byId("h-panel"), kind === "device" ? subject.name : `${subject.a} – ${subject.b}`);
+    put(byId("h-panel"), kind === "device" ? labelOf(subject.name) : `${labelOf(subject.a)} – ${labelOf(subject.b)}`);
     set(byId("panel"), "data-state", kind === "device" ? standing(subject) : subject.up ? "up" : linkState(subject));
     const held = faultsOn(subject, state.faults ?? []);
     const [status, ...facts] = kind === "device" ? deviceFacts(subject) : linkFacts(subject);
     const led = kind === "device" ? ledBy(subject, state.leaders) : [];
     if (led.length) facts.unshift([`${wordsOf(state.run).leader} of`, led.join(", ")]);
-    this.facts.show([status, ...(held.length ? [["faults", held.map(({ text }) => text).join("; ")]] : []), ...facts]);
+    this.facts.show([status, ...(held.length ? [["faults", held.map(({ text }) => faultLabel(text)).join("; ")]] : []), ...facts]);
     this.sensorFault.show(kind === "device" ? subject : null);
     const box = byId("panel-actions");
     const focused = box.contains(document.activeElement);
@@ -108,7 +109,7 @@ function deviceActions(device, held) {
   if (held.some(({ fault }) => fault.fault === "empty-battery")) return [];
   if (!device.role) return []; // a sender outside the network
   const name = device.name;
-  const verb = (fault, label, breaks) => ({ fault: { fault, device: name }, label: `${label} ${name}`, breaks });
+  const verb = (fault, label, breaks) => ({ fault: { fault, device: name }, label: `${label} ${labelOf(name)}`, breaks });
   if (!device.up) return [verb("restart", "Restart", false)];
   const pause = device.paused ? verb("resume", "Resume", false) : verb("pause", "Pause", true);
   const restart = failures(device).length ? [verb("restart", "Restart", false)] : [];

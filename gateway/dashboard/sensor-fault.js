@@ -1,6 +1,7 @@
 // The form that makes a device's sensor report wrong values.
 
 import { Keyed, byId, make } from "./dom.js";
+import { labelOf } from "./names.js";
 
 export class SensorFault {
   constructor(send) {
@@ -11,7 +12,7 @@ export class SensorFault {
       event.preventDefault();
       const fault = { fault: "bad-sensor", device: this.name, sensor: sensor.value, mode: mode.value };
       if (amount.value) fault.amount = amount.valueAsNumber;
-      send({ fault, label: `Break ${sensor.value} on ${this.name}` });
+      send({ fault, label: `Break ${sensor.value} on ${labelOf(this.name)}` });
     });
   }
 

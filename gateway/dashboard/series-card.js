@@ -5,6 +5,7 @@ import { Chart } from "./chart.js";
 import { dayOf, dayText } from "./days.js";
 import { Keyed, make, put, set } from "./dom.js";
 import { counted, dateTime, duration, fields, kindName, valueText } from "./format.js";
+import { labelOf } from "./names.js";
 import { address, boundsOf, rangeAddress } from "./range.js";
 
 const REFRESH_MS_MIN = 3000;
@@ -68,7 +69,7 @@ export class SeriesCard {
     if (this.loaded?.choice !== choice) put(this.note, "Loading…");
     try {
       const data = await loadChart(this.#request(), bounds, signal);
-      const name = [series.device, kindName(series), data.field].join(" ").trim();
+      const name = [labelOf(series.device), kindName(series), data.field].join(" ").trim();
       // An emulated clock has no date.
       this.chart.show({ ...data, name, held_until: now >= 1e9 ? now : series.t_event });
       this.#showFields(data);

@@ -2,6 +2,7 @@
 
 import { Keyed, byId, make, put, set } from "./dom.js";
 import { bytes, counted, duration, figures } from "./format.js";
+import { addressLabel } from "./names.js";
 
 // Makes a Keyed of table rows with the first column as header. `text` names the non-numeric columns.
 export function rows(id, columns, text) {
@@ -45,7 +46,7 @@ export function alerting(cell, text, bad) {
 
 function showGroup(cells, group) {
   put(cells.name, group.name);
-  alerting(cells.leader, group.leader || "unknown", !group.leader);
+  alerting(cells.leader, addressLabel(group.leader || "unknown"), !group.leader);
   cells.replicaList ??= new Keyed(cells.replicas, () => ({ node: make("span", { class: "replica" }) }), showReplica);
   cells.replicaList.show(group.replicas, (replica) => replica.address);
   put(cells.slots, group.leader ? figures(group.slots) : "unknown");
@@ -54,7 +55,7 @@ function showGroup(cells, group) {
 }
 
 function showReplica({ node }, { address, answers }) {
-  alerting(node, answers ? `● ${address}` : `✕ ${address} is unreachable`, !answers);
+  alerting(node, answers ? `● ${addressLabel(address)}` : `✕ ${addressLabel(address)} is unreachable`, !answers);
 }
 
 function showRoute(cells, route) {

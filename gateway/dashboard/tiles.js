@@ -4,6 +4,7 @@ import { Keyed, byId, make, put, set } from "./dom.js";
 import { showFirstReading } from "./first-reading.js";
 import { duration, kindName, valueText } from "./format.js";
 import { sends, standing } from "./map.js";
+import { labelOf } from "./names.js";
 import { Thumbnail } from "./thumbnail.js";
 import { LastMessage, TROUBLES, inTrouble, secondsSince } from "./trouble.js";
 
@@ -28,10 +29,10 @@ export class Tiles {
     const filter = byId("tiles-filter").value.trim();
     const words = filter.toLowerCase().split(/\s+/);
     const matching = senders.filter(({ name, latest }) => {
-      const text = [name, ...latest.flatMap((series) => [series.kind, kindName(series)])].join(" ").toLowerCase();
+      const text = [name, labelOf(name), ...latest.flatMap((series) => [series.kind, kindName(series)])].join(" ").toLowerCase();
       return words.every((word) => text.includes(word));
     });
-    matching.sort((a, b) => rank(a) - rank(b) || NAMES.compare(a.name, b.name));
+    matching.sort((a, b) => rank(a) - rank(b) || NAMES.compare(labelOf(a.name), labelOf(b.name)));
     this.tiles.show(matching, ({ name }) => name);
     put(byId("tiles-no-match"), senders.length && !matching.length ? `No device or kind matches “${filter}”.` : "");
     byId("tiles-filter").hidden = senders.length === 0;
@@ -67,7 +68,7 @@ function build({ name }) {
   const [thumbnail, message] = [new Thumbnail(), new LastMessage()];
   const [age, reason, more] = [make("span", { class: "heard" }), make("p", { class: "reason" }), make("p", { class: "counts" })];
   const list = make("dl");
-  const text = make("div", {}, make("h3", {}, name), age, reason, message.node, list, more);
+  const text = make("div", {}, make("h3", {}, labelOf(name)), age, reason, message.node, list, more);
   const link = make("a", { href: `#${new URLSearchParams({ device: name })}` }, thumbnail.node, text);
   return { node: make("li", {}, link), thumbnail, age, reason, message, more, values: new Keyed(list, buildValue, showValue) };
 }

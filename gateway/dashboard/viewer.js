@@ -4,6 +4,7 @@
 import { askImage } from "./api.js";
 import { byId, put, set } from "./dom.js";
 import { bytes, dateTime } from "./format.js";
+import { labelOf } from "./names.js";
 
 export class Viewer {
   constructor() {
@@ -47,7 +48,7 @@ export class Viewer {
 
   #showCaption(status = this.status) {
     this.status = status;
-    const title = `${this.device}, ${dateTime(this.pictures[this.index].t_event)}`;
+    const title = `${labelOf(this.device)}, ${dateTime(this.pictures[this.index].t_event)}`;
     const place = `${this.index + 1} of ${this.isComplete ? "" : "more than "}${this.pictures.length}`;
     put(byId("viewer-caption"), [title, place, status, this.listProblem].filter(Boolean).join(" · "));
   }

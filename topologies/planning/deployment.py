@@ -125,7 +125,15 @@ def network_info(experiment: Experiment, file: str) -> NetworkInfo:
     title = file if file and spec.name == Spec().name else spec.name
     roles = {name: str(role) for name, role in topology.roles.items()}
     window_s = rate_window_s(experiment)
-    return NetworkInfo(title, topology.network, roles, experiment.name, spec.storage.kind, window_s)
+    return NetworkInfo(
+        title,
+        topology.network,
+        roles,
+        experiment.name,
+        spec.storage.kind,
+        window_s,
+        labels=dict(topology.labels),
+    )
 
 
 def rate_window_s(experiment: Experiment) -> float:

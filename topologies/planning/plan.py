@@ -80,6 +80,7 @@ def build_plan(experiment: Experiment) -> Plan:
         disk_sync_ms=spec.fabric.disk_sync_ms,
         frame_class=deployed.frame_class,
         aliases=topology.aliases,
+        spellings={label: name for name, label in topology.labels.items()},
         watcher=watcher_of(experiment),
         watched_texts=watched_texts(experiment.spec),
         describe_message=describe_message,

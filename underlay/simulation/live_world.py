@@ -79,7 +79,7 @@ class LiveWorld(World):
     def checked_fault(self, wanted: AnyFault | FaultRequest) -> AnyFault:
         """The fault that a user asks for. Raises InputError if this world cannot have it."""
         if isinstance(wanted, FaultRequest):
-            fault = resolve(wanted, self.plan.network, self.plan.aliases)
+            fault = resolve(wanted, self.plan.network, {**self.plan.spellings, **self.plan.aliases})
         else:
             fault = wanted
         obstacle = absence(fault, self.plan)

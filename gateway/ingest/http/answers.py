@@ -365,6 +365,8 @@ class DashboardRun(msgspec.Struct):
     fabric: str
     architecture: str
     storage: str
+    labels: dict[str, str] = {}
+    """The devices' names as the user wrote them, where they differ from the stored names."""
 
 
 class DashboardState(msgspec.Struct):

@@ -285,6 +285,41 @@ def test_a_click_cuts_a_link_in_every_pane_and_a_second_restores_it(tmp_path):
 
 
 @pytest.mark.integration
+@pytest.mark.needs(*CHROMIUM)
+def test_the_whole_page_has_the_names_that_the_user_wrote(tmp_path):
+    spec = """
+    network = { shape = "custom", hub = "Büro" }
+    channel = [{ name = "wifi", profile = "wifi-good", members = ["Büro", "Küche", '<b>"&Süd'] }]
+    sensor = [{ kind = "temperature", period_s = 5 }]
+    """
+    with up(tmp_path, spec, "--compare") as network, closing(Browser(tmp_path)) as browser:
+        labels = network.state()["run"]["labels"]
+        assert sorted(labels.values()) == ['<b>"&Süd', "Büro", "Küche"]
+        browser.open(network.url)
+        browser.wait("document.querySelector('.pane [data-device]')")
+        for fault in (
+            {"kind": "crash", "device": "Büro"},
+            {"kind": "link-down", "between": ["Büro", '<b>"&Süd']},
+            {"kind": "slow-disk", "device": "Küche", "commit_ms": 200},
+        ):
+            network.fault(**fault).raise_for_status()
+        for selector, text in [
+            ("#events", "Büro is down, injected"),
+            ("#events", '<b>"&Süd is cut, injected'),
+            ("#events", "slow-disk Küche commit_ms=200"),
+            (".pane-why", "In force: crash Büro"),
+            ("#map", "Büro"),
+            ("#tiles", '<b>"&Süd'),
+        ]:
+            browser.wait(f"document.querySelector({selector!r}).textContent.includes({text!r})")
+        browser.click("#map .device[aria-label^=Küche] .target")
+        browser.wait("document.querySelector('#panel').textContent.includes('Crash Küche')")
+        shown = browser.value("document.body.textContent")
+        assert [name for name in labels if name in shown] == []
+        assert browser.complaints == []
+
+
+@pytest.mark.integration
 def test_a_fault_that_one_architecture_cannot_have_is_applied_in_none(tmp_path):
     with up(tmp_path, BEDS, "--compare", "--speed", "0") as network:
         Contract(network.http)

@@ -13,6 +13,7 @@ from topologies.manifest import device_infos, link_infos
 from topologies.network.topology import Topology
 from topologies.planning.experiment import Experiment
 from topologies.reporting.charts.device_ways import drawn_links
+from topologies.reporting.device_labels import DeviceLabels
 from topologies.running.live_networks.live_backlog import LiveBacklog
 from topologies.running.live_networks.scoreboard import Scoreboard
 from underlay.errors import InputError
@@ -87,6 +88,7 @@ class LivePane:
         self._backlog = LiveBacklog(experiment, world, self._scoreboard)
         world.trace.on_observation = self._scoreboard.on_record
         topology = experiment.topology
+        self._labels = DeviceLabels(topology.labels)
         self._shown = [name for name, role in topology.roles.items() if role != "storage"]
         self._moving = {name: track for name, track in _tracks(topology).items() if track.moves}
         self._marks = dict.fromkeys(experiment.brokers, "broker")
@@ -108,7 +110,7 @@ class LivePane:
 
     def frame(self) -> PaneFrame:
         world, state = self.world, self.world.state
-        faults = [short_description(fault) for fault in state.holds.values()]
+        faults = [self._labels.in_text(short_description(fault)) for fault in state.holds.values()]
         return PaneFrame(
             name=self.name,
             marks=self._marks,

@@ -107,6 +107,7 @@ class Scoreboard:
         late = {
             f"{device}:{number}": (source, number)
             for device, source in self._sources.items()
+            if source.late
             for number in source.overdue.minus(source.settled)
         }
         if not late:

@@ -141,7 +141,7 @@ class Failures:
         """Apply a user's fault now. Raises InputError before anything changes."""
         plan = self._plan
         if isinstance(wanted, FaultRequest):
-            fault = resolve(wanted, plan.network, plan.aliases, live=True)
+            fault = resolve(wanted, plan.network, {**plan.spellings, **plan.aliases}, live=True)
         else:
             fault = wanted
         future_faults = (timed.fault for timed in plan.faults if timed.at_s >= self._run.t())

@@ -48,6 +48,8 @@ class NetworkInfo(msgspec.Struct, frozen=True):
     """The time over which rates are averaged."""
     examples: Mapping[str, str] = {}
     """A service's shell commands that send a first reading (`gateway.service.examples`)."""
+    labels: Mapping[str, str] = {}
+    """The devices' names as the user wrote them, by stored name."""
 
 
 class SupervisorClient:

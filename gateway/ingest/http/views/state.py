@@ -106,6 +106,7 @@ class Feed:
                 "fabric": "simulation" if pace else "mininet" if network["run"] else "",
                 "architecture": self._supervisor.place.architecture,
                 "storage": self._supervisor.place.storage,
+                "labels": self._supervisor.place.labels,
             },
             "devices": _devices(network["devices"], answers.get(Devices, ())),
             "links": network["links"],
