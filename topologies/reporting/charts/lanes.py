@@ -5,6 +5,7 @@ It knows nothing of stores or jobs. The legend is part of the drawing, and has t
 
 from __future__ import annotations
 
+import re
 from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from itertools import count
@@ -183,7 +184,7 @@ class _Drawing:
             right = left + _LETTER_PX * len(span.label) + 4
             fits = right <= self._x(span.end_s) and not any(left < x < right for x in marks_px)
             inside.append(fits and (span.high - span.low) * lane.height_px >= SMALL_PX)
-            if span.callout and not inside[-1]:
+            if span.callout and span.label and not inside[-1]:
                 callouts.append((left, span.label))
         self._callouts(callouts)
         bottom = self._y_px + lane.height_px
@@ -206,7 +207,7 @@ class _Drawing:
             # A label stands right of its arrow if it fits there, and otherwise on the side with more room.
             on_right = x + _LETTER_PX * (len(label) + 2) <= self._width_px or x < self._width_px / 2
             room_px = self._width_px - x if on_right else x
-            rows = wrap(label, int(room_px / _LETTER_PX) - 1)
+            rows = _wrapped(label, int(room_px / _LETTER_PX) - 1)
             text_px = _LETTER_PX * (max(map(len, rows)) + 2)
             left, right = (x - _GAP_PX, x + text_px) if on_right else (x - text_px, x + _GAP_PX)
             busy = {line for line, from_px, to_px in taken if from_px < right and left < to_px}
@@ -262,7 +263,7 @@ class _Drawing:
         self._y_px += _LINE_PX + _GAP_PX
 
     def _paragraph(self, text: str, **options: Any) -> None:
-        for line in wrap(text, self._letters):
+        for line in _wrapped(text, self._letters):
             self._write(1, self._y_px + _LINE_PX / 2, line, **options)
             self._y_px += _LINE_PX
 
@@ -271,3 +272,13 @@ class _Drawing:
 
     def _write(self, x: float, y: float, text: str, **options: Any) -> None:
         self._texts.append((x, y, text, {"color": INK, **options}))
+
+
+def _wrapped(text: str, letters: int) -> list[str]:
+    """Break a text into lines, but not between a number and its unit.
+
+    >>> _wrapped("down from 30.0 s on", 14)
+    ['down from', '30.0 s on']
+    """
+    lines = wrap(re.sub(r"(?<=\d) (?=%|(?:m?s|min|h|d|[kMG]?B)\b)", "\0", text), letters)
+    return [line.replace("\0", " ") for line in lines]

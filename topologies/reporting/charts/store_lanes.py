@@ -75,7 +75,7 @@ class StoreLanes:
             self.notes.append(f"With over {LABELLED_FAULTS_MAX} faults, short periods have no label.")
             for number, lane in enumerate(self.lanes):
                 self.lanes[number] = lane._replace(
-                    spans=[span._replace(callout=False) for span in lane.spans]
+                    spans=[span._replace(callout=span.style in (CHANGE, MOVE)) for span in lane.spans]
                 )
 
     def _service(self, name: str, unavailable: Sequence[Period]) -> Lane:
