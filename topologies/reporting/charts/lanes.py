@@ -221,7 +221,7 @@ class _Drawing:
                 self._write(
                     x + (_GAP_PX if on_right else -_GAP_PX), y, row, ha="left" if on_right else "right"
                 )
-            self._write(x, y, "↓", ha="center")
+            self._write(x, self._y_px + _LINE_PX * (first + len(rows) - 0.5), "↓", ha="center")
         self._y_px += _LINE_PX * max((line + 1 for line, _, _ in taken), default=0)
 
     def _ticks(self) -> list[float]:

@@ -63,6 +63,8 @@ class StoreLanes:
 
         window = " to ".join(time_text(t_s, self._end_s) for t_s in (manifest.warmup_s, manifest.stop_s))
         self.notes = [f"Measured from {window}: unavailable for {seconds(length(use.unavailable))} in all."]
+        if use.unavailable:
+            self.notes.append("In that time, a leader or the gateway was missing, or requests got no answer.")
         self.lanes = [self._service("storage", use.unavailable)]
         if manifest.has_sensors and analysis.trace.schedule.clients:
             self.lanes.append(self._service("for clients", use.stalled))
@@ -83,9 +85,8 @@ class StoreLanes:
         is_used = self._analysis.stalls.given_s or self._use.calls
         label = "available" if is_used else "no writes"
         spans = [Span(*period, AVAILABLE, label) for period in gaps(unavailable, start_s, stop_s)]
-        spans += [
-            Span(*period, _TEXT_ONLY, "not measured") for period in ((0, start_s), (stop_s, self._end_s))
-        ]
+        unmeasured = gaps([(start_s, stop_s)], 0.0, self._end_s)
+        spans += [Span(*period, _TEXT_ONLY, "not measured") for period in unmeasured]
         spans += [self._timed(period, UNAVAILABLE, "unavailable") for period in unavailable]
         return Lane(name, spans)
 
