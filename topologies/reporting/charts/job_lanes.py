@@ -30,11 +30,12 @@ WORKERS_MAX = 20
 ATTEMPTS_MAX = 200
 """Beyond this, only the attempts of repeated or unfinished tasks are drawn."""
 _NOTES_MAX = 6
+_ROW_PX = 16
 _WAITS_SHARE = 0.4
 _LONG_FACTOR = 20
 """An interval is shortened if it is this many times longer than the median map attempt."""
 
-_JOB = Style("", MUTED, 0.15)
+_BAND = Style("", MUTED, 0.08)
 _WAIT = Style("", MUTED, 0.25, "dotted")
 _DONE = {
     "map": Style("map (m)", SERIES_COLOURS[0], 0.35, "solid"),
@@ -56,7 +57,7 @@ _FATES = {
     "done": "finished",
     "failed": "failed",
     "overtaken": "gave no result",
-    "lost": "was lost with its worker",
+    "lost": "was given up",
     "cancelled": "was cancelled",
     "running": "did not finish",
 }
@@ -91,12 +92,12 @@ def job_chart(title: str, job: JobHistory, manifest: Manifest, outages: Sequence
             spans = [span for attempt in own for span in _spans(attempt, mapped_s, end_s)]
             lost_s = [t_s for attempt in own for t_s in attempt.given_up_s if t_s > attempt.end_s]
             marks = [Mark(t_s, _OUTPUT_LOST) for t_s in lost_s]
-            lanes.append(_lane(worker, spans, marks, _of(worker, outages), job, rows=2))
+            lanes.append(_lane(worker, spans, marks, _of(worker, outages), job, rows=2 if own else 1))
 
     edges_s = {t_s for one in job.attempts for t_s in (one.start_s, min(one.end_s, end_s))}
     times_s = sorted({job.start_s, end_s, *edges_s})
     share, shortened = _axis(times_s, _longest_drawn_s(job))
-    spans = [Span(job.start_s, end_s, _JOB), *(_wait(job, *gap) for gap in shortened)]
+    spans = [_wait(job, *gap) for gap in shortened]
     at_coordinator = [outage for outage in _of(job.coordinator, outages) if not is_stopped_worker(outage)]
     lanes.insert(0, _lane("job", spans, [], at_coordinator, job, rows=1))
     ticks_s = (end_s, job.start_s, *(t_s for gap in shortened for t_s in reversed(gap)), *times_s)
@@ -131,15 +132,16 @@ def _lane(
     name: str, spans: list[Span], marks: list[Mark], outages: Sequence[Outage], job: JobHistory, rows: int
 ) -> Lane:
     """A lane of that many rows. Outages get a further row on top."""
+    band = Span(job.start_s, job.end_s, _BAND)
     if not outages:
-        return Lane(name, spans, marks, 16 * rows)
+        return Lane(name, [band, *spans], marks, _ROW_PX * rows)
     scale = rows / (rows + 1)
     spans = [span._replace(low=span.low * scale, high=span.high * scale) for span in spans]
     for outage in outages:
         style = _DOWN if stops(outage, NODES) or stops(outage, WORKER) else _HINDERED
         start_s = max(outage.start_s, job.start_s)
         spans.append(Span(start_s, outage.until(job.end_s), style, outage.name, callout=True, low=scale))
-    return Lane(name, spans, marks, 16 * (rows + 1))
+    return Lane(name, [band, *spans], marks, _ROW_PX * (rows + 1))
 
 
 def _spans(attempt: Attempt, mapped_s: float, end_s: float) -> Iterator[Span]:

@@ -158,7 +158,8 @@ class _Drawing:
         axes.set_axis_off()
         lines: dict[str, Any] = {"linewidth": points_per_px, "clip_on": False}
         axes.vlines(*self._grid, GRID, zorder=0, **lines)
-        for style, boxes in self._boxes.items():
+        # Bare outlines come last, so that no other edge covers them.
+        for style, boxes in sorted(self._boxes.items(), key=lambda item: not item[0].opacity):
             if style.opacity or style.outline != "none":
                 outline = Path.make_compound_path_from_polys(np.array(boxes))
                 fill = style.colour, style.opacity
