@@ -60,7 +60,7 @@ def chosen_samples(run: ShownRun, name: str | None) -> Samples:
     """The samples that a figure or one of its columns is about, or else all. Raises InputError."""
     samples = samples_of(run)
     if not samples:
-        hint = "add `figures` to a [[program]], or give the folder of a sweep"
+        hint = "add `figures` to a [[program]], use --figure store or job, or give the folder of a sweep"
         raise InputError("the run has no samples to draw", file=run.folder, key="--plot", hint=hint)
     if name is None:
         return samples
