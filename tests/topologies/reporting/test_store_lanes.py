@@ -68,6 +68,29 @@ def test_the_keys_follow_a_join_and_a_leave(grown):
     ]
 
 
+@pytest.mark.parametrize(
+    ("change", "group", "hosts", "has_keys"),
+    [
+        ({"kind": "join"}, "g2", "store[456]", True),
+        ({"kind": "leave", "group": "g1"}, "g1", "store[123]", False),
+    ],
+)
+def test_a_changed_group_without_a_leader_counts_while_it_has_keys(tmp_path, change, group, hosts, has_keys):
+    joins = [] if has_keys else [{"at_s": 3, "kind": "join"}]
+    run = simulate(
+        tmp_path / "run",
+        duration_s=300,
+        sensor=[{"kind": "temperature", "period_s": 100}],
+        storage={"kind": "sharded", "hosts": 3, "groups": 1},
+        change=[*joins, {"at_s": 8, **change}],
+        fault=[{"kind": "crash", "devices": hosts, "at_s": 150, "for_s": 2}],
+    )
+    (leaderless,) = spans(chart_of(run), f"group {group}", NO_LEADER)
+    assert leaderless.start_s == 150
+    expected_s = leaderless.end_s - 150 if has_keys else 0
+    assert run.summary.tier.unavailable_s == pytest.approx(expected_s, abs=1e-5)
+
+
 @pytest.mark.parametrize(("kind", "style"), [("paxos", LEADS), ("primary-backup", PRIMARY)])
 def test_a_crash_ends_a_term_and_another_host_takes_over(tmp_path, kind, style):
     run = simulate(tmp_path / "run", storage={"kind": kind, "hosts": 3}, fault=[crash("store1")])

@@ -19,7 +19,7 @@ summary stores.
 - Which of them were down? `outage_index`. Which were saturated? `resources`, `airtime_budget`, `rate_limits`.
 - Would a backlog keep growing in a longer run? `backlog`, with `demand` and `bunching`.
 - When did storage stall? `stalls`. Why? `storage`, which asks `replication` why the store could make no
-  progress, and `slow_store` why it was slow.
+  progress, and `slow_store` why it was slow. Which group held the keys? `ownership`.
 - Did a pause of the emulating machine cause it? `machine`.
 - How is a cause worded and ranked? `causes`, `mechanisms` and `reasons`.
 - Which option might help? `hints`. Is the loss only a profile's assumption? `profile_loss`.

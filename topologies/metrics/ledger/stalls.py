@@ -3,7 +3,7 @@
 Storage is unavailable while any of these holds:
 
 1. Writes *stall*: observations wait at the sink, and no write succeeds for longer than a threshold.
-2. A group of the store has no leader. A quick handover does not count.
+2. A group that holds keys has no leader. A quick handover does not count.
 3. No gateway runs.
 
 A long wait alone is no stall, because a store that works through a backlog is slow but available. So the
@@ -35,6 +35,7 @@ from operator import attrgetter
 
 from topologies.metrics.failures.losses import lost_observations
 from topologies.metrics.ledger.outage_index import OutageIndex, stops
+from topologies.metrics.ledger.ownership import Ownership
 from topologies.metrics.ledger.rate_limits import RateLimits
 from topologies.metrics.records.trace_data import TraceData
 from topologies.metrics.timeliness.delivery import percentile
@@ -171,14 +172,15 @@ class Stalls:
         return min(trace.custody.spooled.get(id_, {}).values(), default=inf)
 
     def _leaderless(self) -> Iterator[Period]:
-        """Each group's periods without a leader, if they overlap the measurement window."""
+        """The periods in which a group had keys but no leader, if they overlap the measurement window."""
         trace, manifest = self._trace, self._trace.manifest
-        # A group that joins or leaves may hold no data.
-        changing = {change.subject for change in trace.schedule.changes if change.kind in ("join", "leave")}
-        for group in sorted(trace.groups.keys() - changing):
-            for start_s, end_s in self.without_leader(group):
-                if within([(start_s, end_s)], manifest.warmup_s, manifest.stop_s):
-                    yield start_s, end_s
+        ownership = Ownership(trace) if trace.schedule.changes else None
+        for group in sorted(trace.groups):
+            without_keys = ownership.without_keys(group) if ownership else []
+            for leaderless in self.without_leader(group):
+                for period in gaps(without_keys, *leaderless):
+                    if within([period], manifest.warmup_s, manifest.stop_s):
+                        yield period
 
     def without_leader(self, group: str) -> list[Period]:
         """When a group had no leader, after its first election.

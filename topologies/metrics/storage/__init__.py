@@ -1,5 +1,5 @@
 """Metrics of the storage tier.
 
 Start at `tier`, for durability, latency and availability. `tier_cost` has the traffic, the load and the
-price. `history` says who led each group, and which slots it held.
+price. `history` says who led each group.
 """

@@ -13,8 +13,9 @@ from topologies.metrics.failures.outage_names import describe_outage
 from topologies.metrics.failures.outages import Outage
 from topologies.metrics.ledger.analysis import DeliveryAnalysis
 from topologies.metrics.ledger.outage_index import stops
+from topologies.metrics.ledger.ownership import Ownership
 from topologies.metrics.records.roles import Role, roles_of
-from topologies.metrics.storage.history import Ownership, Term, terms_of
+from topologies.metrics.storage.history import Term, terms_of
 from topologies.reporting.charts.lanes import Lane, Mark, Span, Style, time_text
 from topologies.reporting.charts.palette import INK, MUTED, RED, SERIES_COLOURS
 from underlay.support.intervals import Period, gaps, length, union, within
