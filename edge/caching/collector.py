@@ -172,6 +172,9 @@ class Collector:
         if config.deliver_to:
             self._deliveries = DeliveryQueue(config.deliver_to, lambda item: item)
 
+    def partial_ids(self) -> list[str]:
+        return [entry.id for progress in self._progress.values() for entry in progress.partial.values()]
+
     def on_start(self, ctx: Context, proxy: Proxy) -> None:
         if self._config.timings:
             self._trace_timings(ctx)

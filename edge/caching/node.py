@@ -42,7 +42,7 @@ from edge.queues.delivery_queue import RETRY_TIMER
 from edge.sink import Busy, Kept
 from underlay.messages import Message, Protocol
 from underlay.node import Address, Context, Node, Timer
-from underlay.tracing.holdings import Holder, Holding
+from underlay.tracing.holdings import Content, Holder, Holding
 
 NAME = "caching"
 """The node's name on every device."""
@@ -133,6 +133,12 @@ class Caching(Node, Holder):
             yield Holding(origin.leaving_ids())
         if self._config.proxy.serves:
             yield Holding(self.proxy.cached_entries())
+
+    def remnants(self) -> Iterator[Content]:
+        if self._collector:
+            yield from self._collector.partial_ids()
+        if self._config.proxy.serves:
+            yield from self.proxy.cached_payloads()
 
     def _origin_and_mirrors(self) -> Iterator[Origin]:
         if self._origin:

@@ -86,6 +86,10 @@ class PartialEntry:
         self.missing = dict.fromkeys(range(1, self._first.parts))
         """The numbers of the parts that have not arrived, in ascending order."""
 
+    @property
+    def id(self) -> str:
+        return str(self._first.observation.id)
+
     def add(self, number: int, payload: bytes, etag: bytes | None) -> None:
         if etag != self._etag or not 0 < len(payload) <= BLOCK_BYTES:
             raise msgspec.DecodeError(f"part {number} does not belong to entry {self._first.position}")

@@ -185,6 +185,9 @@ class Proxy:
     def cached_entries(self) -> Iterator[bytes]:
         return whole_entries(self._cache.payloads())
 
+    def cached_payloads(self) -> Iterator[bytes]:
+        return iter(self._cache.payloads().values())
+
     def covers(self, device: str) -> bool:
         """Whether the proxy has parents for that birdhouse."""
         return device in self._config.parents

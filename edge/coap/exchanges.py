@@ -64,6 +64,12 @@ class MessageLayer:
             elif isinstance(exchange.packet, PostPacket):
                 yield exchange.packet.payload
 
+    def repeatable_payloads(self) -> Iterator[bytes]:
+        """The payloads of the responses that a repeated request would get again."""
+        for response in self._cache.responses.values():
+            if isinstance(response, ResponsePacket):
+                yield response.representation.payload
+
     def supersede(self, peer: Address, token: int) -> None:
         """Drop queued responses with this token, because a newer one replaces them (RFC 7641 §4.5)."""
         waiting = self._backlog.get(peer)

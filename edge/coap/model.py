@@ -137,6 +137,10 @@ class ModelEndpoint(Node, Holder):
         """Report unacknowledged payloads. They are retransmitted even after the log has evicted them."""
         yield Holding(self._layer.unacknowledged_payloads())
 
+    def remnants(self) -> Iterator[bytes]:
+        yield from (bytes(outgoing.blocks[:BLOCK_BYTES]) for outgoing in self._outgoing.values())
+        yield from self._layer.repeatable_payloads()
+
     # -- client
 
     def _ask(self, ctx: Context, node: Address, request: Get | Post) -> None:

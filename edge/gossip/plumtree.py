@@ -406,6 +406,11 @@ class Plumtree(Node, Holder):
             case _ if timer == RETRY_TIMER:
                 self._delivery.retry(ctx)
 
+    def remnants(self) -> Iterator[bytes]:
+        for item in self.item_store.items.values() if self._started else ():
+            if not item.whole and item.chunks[0]:
+                yield item.chunks[0]
+
     def in_memory(self) -> Iterator[Holding]:
         if not self._started:
             return

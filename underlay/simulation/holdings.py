@@ -123,9 +123,10 @@ class HoldingsRecorder:
         ]
 
     def contents(self) -> Iterator[Content]:
-        """What all nodes hold now, in memory and on disk."""
+        """What all nodes hold now, whole or in part, in memory and on disk."""
         for endpoint, holder in self._holders.items():
             if endpoint in self._running:
+                yield from holder.remnants()
                 for holding in holder.in_memory():
                     yield from holding.contents
             for holding in self._on_disk(endpoint):

@@ -42,6 +42,10 @@ class Holder:
     def in_memory(self) -> Iterable[Holding]:
         return ()
 
+    def remnants(self) -> Iterable[Content]:
+        """What is no held copy, but may yet lead to an arrival, such as the first parts of a picture."""
+        return ()
+
     def on_disk(self, items: Mapping[bytes, bytes]) -> Iterable[Holding]:
         """The observations in `items`, the committed contents of its store. The node may have crashed."""
         return (Holding(items.values()),)

@@ -3,6 +3,7 @@
 import pickle
 import tomllib
 from contextlib import closing
+from math import inf
 
 import pytest
 
@@ -13,6 +14,7 @@ from tests.launcher import invoke
 from tests.topologies.running.live_simulation import BEDS, up
 from tests.waiting import until
 from topologies.planning.deployment import plan_without_names, unending
+from topologies.running.live_networks import live_backlog
 from topologies.running.live_networks.comparison import LivePane, site_of
 from topologies.running.live_networks.scoreboard import Scoreboard
 from topologies.running.single_experiment import single_experiment
@@ -101,7 +103,7 @@ def test_a_pile_grows_in_an_outage_and_leaves_when_the_readings_arrive():
 @pytest.mark.parametrize("sleeps", [False, True], ids=["awake", "sleeping"])
 @pytest.mark.parametrize("architecture", [*ARCHITECTURES, "unconfirmed", "offload"])
 def test_the_crosses_are_the_readings_that_never_arrive_in_a_run(tmp_path, architecture, sleeps):
-    """Crosses never go away, so one for a reading that arrives after all would be one too many."""
+    """The faults lose readings in queues, on links and in a dead sensor."""
     faults = [
         *FAULTS,
         {"kind": "crash", "device": "gate", "at_s": 650, "for_s": 500},
@@ -118,6 +120,34 @@ def test_the_crosses_are_the_readings_that_never_arrive_in_a_run(tmp_path, archi
     assert fates.lost > 0
     _, late, lost = map(sum, zip(*frame.piles.values(), strict=True))
     assert (late, lost) == (0, fates.lost + fates.never_made)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("architecture", [*ARCHITECTURES, "offload"])
+def test_no_cross_is_taken_back(monkeypatch, architecture):
+    """Small queues evict photographs while their parts are under way."""
+    monkeypatch.setattr(live_backlog, "_SEARCHED_PER_S", inf)
+    spec = {
+        "duration_s": 100,
+        "deadline_s": 0.2,
+        "warmup_s": 1,
+        "network": {"shape": "grid", "birdhouses": 3, "relays": 1},
+        "links": {"radio": {"profile": "wifi-edge", "loss_ratio": 0.15}},
+        "sensor": [{"kind": "temperature", "period_s": 1}, {"kind": "photograph", "period_s": 7}],
+        "device": [{"devices": "cam*", "queue_bytes": 70_000}, {"devices": "cam3", "sleep": {}}],
+        "fault": [
+            {"kind": kind, "device": device, "at_s": at_s, "for_s": for_s}
+            for kind, device, at_s, for_s in [
+                ("crash", "hub", 10, 12), ("crash", "cam1", 18, 1), ("pause", "relay1", 25, 8),
+                ("crash", "sink", 40, 6), ("pause", "hub", 50, 6), ("crash", "cam2", 54, 2),
+            ]
+        ],
+    }  # fmt: skip
+    pane = pane_of(live_experiment(spec, architecture))
+    crosses = [[lost for _, _, lost in frame_at(pane, step / 20).piles.values()] for step in range(2000)]
+    assert sum(crosses[-1]) > 0
+    for of_one_source in zip(*crosses, strict=True):
+        assert list(of_one_source) == sorted(of_one_source)
 
 
 @pytest.mark.experiment

@@ -55,6 +55,8 @@ class _Source:
         """The readings that are past their deadline, and that the device may still make."""
         self.last_made = -1
         self.lost = 0
+        self.vanished: dict[int, None] = {}
+        """The newest lost readings. One arrives after all if the search has missed its last part."""
 
     def add_late(self, sequence: int) -> None:
         self.late += 1
@@ -116,6 +118,9 @@ class Scoreboard:
             source, number = late[id_]
             source.remove_late(number)
             source.lost += 1
+            source.vanished[number] = None
+            if len(source.vanished) > GAPS_MAX:
+                del source.vanished[next(iter(source.vanished))]
 
     def on_record(self, record: Record) -> None:
         """Take a `generated`, `delivered` or `finished` record. Readings from outside do not count."""
@@ -174,6 +179,9 @@ class Scoreboard:
         if subscriber == self._sink:
             source.piled.discard(sequence)
             source.remove_late(sequence)
+            if sequence in source.vanished:
+                del source.vanished[sequence]
+                source.lost -= 1
         reading = source.undecided.get(sequence)
         if reading is not None and subscriber in reading.awaited_at:
             reading.awaited_at.remove(subscriber)
