@@ -124,6 +124,12 @@ def test_a_stored_run_has_the_time_line_of_its_store(stored):
     assert any(span.style in (LEADS, PRIMARY) for lane in chart.lanes for span in lane.spans)
 
 
+def test_a_stored_run_has_the_duration_of_its_job(stored):
+    """That release did not record the starts of attempts."""
+    (run,) = shown_runs([stored("comparison") / "star"])
+    assert (run.summary.job_duration_s, run.summary.job_repeated_tasks) == (run.jobs()[0].seconds, None)
+
+
 def test_the_spool_has_what_was_delivered_and_not_yet_stored(stored):
     folder = stored("mininet")
     records = [record for record in read_trace(folder / "trace.jsonl") if record.get("device") == "sink"]

@@ -132,6 +132,7 @@ def _time_lines(shown: Sequence[ShownRun]) -> Values:
     first_jobs = list(chain(*jobs.values())) if job_is_first else []
     return {
         "first_lanes": first_jobs + (store if is_first else []),
+        "has_job_lanes": bool(jobs),
         "job_lanes": {} if job_is_first else jobs,
         "store_lanes": [] if is_first else store,
         "has_store_lanes": bool(store),
