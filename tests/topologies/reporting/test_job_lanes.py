@@ -156,6 +156,14 @@ def test_the_report_has_failed_attempts_and_the_name_as_text(simulate, tmp_path)
 
 
 @pytest.mark.slow
+def test_the_time_line_follows_that_of_a_store_that_was_unavailable(simulate):
+    crash = {"kind": "crash", "device": "store1", "at_s": 6, "for_s": 1}
+    run = simulate(crash, STOP | AT_FIRST_ATTEMPT, report=True)
+    assert run.summary.tier.unavailable_s
+    page = (run.folder / "report.html").read_text()
+    assert page.index("store over time") < page.index("The job count over time") < page.index('id="playback"')
+
+
 def test_the_time_line_comes_first_if_a_fault_hit_only_the_job(simulate):
     page = (simulate(STOP | AT_FIRST_ATTEMPT, report=True).folder / "report.html").read_text()
     assert page.index("The job count over time") < page.index('<div class="opening">')

@@ -9,7 +9,16 @@ import birdhouse
 from tests.topologies.reporting.pages import page
 from tests.topologies.reporting.time_lines import drawn_s, labels, spans
 from topologies.reporting.charts.lanes import Chart, Lane, Span
-from topologies.reporting.charts.store_lanes import DOWN, FOLLOWS, LEADS, NO_LEADER, PRIMARY, UNAVAILABLE
+from topologies.reporting.charts.store_lanes import (
+    DOWN,
+    FOLLOWS,
+    IDLE,
+    LEADS,
+    NO_LEADER,
+    PRIMARY,
+    UNAVAILABLE,
+)
+from topologies.reporting.playback.section import playback_section
 from topologies.reporting.shown_runs import shown_runs
 from topologies.reporting.time_lines import store_charts
 from underlay.errors import InputError
@@ -49,6 +58,47 @@ def grown(tmp_path_factory):
         change=[{"at_s": 8, "kind": "join"}, {"at_s": 23, "kind": "leave", "group": "g1"}],
         fault=[crash("store1")],
     )
+
+
+@pytest.fixture(scope="module")
+def troubled(tmp_path_factory):
+    pause = {"kind": "pause", "device": "store2", "at_s": 27.5, "for_s": 2}
+    return simulate(
+        tmp_path_factory.mktemp("troubled") / "run",
+        storage={"kind": "primary-backup", "hosts": 3},
+        fault=[crash("store1", 7, 3), crash("sink", 15, 4), pause],
+    )
+
+
+def test_a_new_role_is_visible_even_without_room_for_its_label(troubled):
+    chart = chart_of(troubled)
+    (spare,), backup = spans(chart, "store1", IDLE), spans(chart, "store1", FOLLOWS)[-1]
+    assert (spare.label, spare.end_s) == ("spare", backup.start_s)
+    for drawing in chart.svgs("test").values():
+        assert f">backup of g1 from {backup.start_s:.1f} s<" in drawing
+
+
+def test_the_caption_has_the_cause_of_each_outage(troubled):
+    chart = chart_of(troubled)
+    assert [chart.notes[1], chart.notes[-1]] == [
+        "From 7.0 s: store1 was down, and the backup had to wait for a timeout to take over.",
+        "From 15.0 s: the sink was down, so no gateway could write to the store.",
+    ]
+    assert labels(chart, "sink") == ["gateway", "sink crashed: down from 15.0 s to 19.0 s", "gateway"]
+
+
+def test_it_comes_first_under_a_headline_on_storage_although_the_network_was_hit(troubled, tmp_path):
+    text = page([troubled.folder], tmp_path / "report.html")
+    assert text.index("Storage was available only") < text.rindex(TITLE) < text.index('id="playback"')
+
+
+def test_the_playback_gives_a_fault_the_same_times(troubled):
+    assert "store2 was paused from 27.5 s to 29.5 s" in labels(chart_of(troubled), "store2")
+    assert "store2 pause from 27.5 s to 29.5 s" in playback_section(shown_runs([troubled.folder])).notes[0]
+
+
+def test_the_legend_has_the_changes(grown):
+    assert ">join, leave or replacement<" in chart_of(grown).svgs("test")["narrow"]
 
 
 def test_the_keys_follow_a_join_and_a_leave(grown):
@@ -116,13 +166,14 @@ def test_without_sensors_the_clients_decide_when_the_store_served(tmp_path):
     assert drawn_s(chart_of(run), "storage", UNAVAILABLE) == pytest.approx(
         run.summary.tier.unavailable_s, abs=1e-5
     )
+    assert "From 15.0 s: store1 was down" in " ".join(chart_of(run).notes)
     assert TITLE in page([run.folder], tmp_path / "report.html").partition("</header>")[0]
 
 
 def test_of_many_replicas_only_the_leaders_are_drawn(grown, monkeypatch):
     monkeypatch.setattr("topologies.reporting.charts.store_lanes.ROWS_MAX", 8)
     chart = chart_of(grown)
-    styles = [span.style for lane in chart.lanes for span in lane.spans]
+    styles = [span.style for lane in chart.lanes if lane.name != "sink" for span in lane.spans]
     assert (LEADS in styles, DOWN in styles, FOLLOWS in styles) == (True, True, False)
     assert "only leaders" in " ".join(chart.notes)
 

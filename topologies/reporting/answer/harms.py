@@ -11,6 +11,7 @@ from statistics import mode
 from topologies.ranking.contenders import Contender, RunRow, runs_of
 from topologies.reporting.answer.decision import (
     OUTAGES,
+    OVERLOADS,
     Harm,
     Headline,
 )
@@ -30,6 +31,7 @@ BROKEN_PROMISES = {
     "not_recovered": "service did not recover",
 }
 """By column of `summary.csv`."""
+_STORAGE_PROMISES = ("lost", "stored_twice", "out_of_order", "not_linearizable")
 _HARMS = {
     Harm.LOST: "storage lost {} delivered observations",
     Harm.WRITES_LOST: "the store lost {} acknowledged writes",
@@ -49,6 +51,18 @@ def harms_and_exclusions(headline: Headline, rows: Sequence[RunRow]) -> list[str
         text = f"excluded as INVALID: {len(invalid)} of {len(rows)} runs ({listed(sorted(set(invalid)))})"
         position = 1 if Harm.BROKEN in headline.harmed else 0  # only a violated guarantee is worse news
         clauses.insert(position, text)
+    return clauses
+
+
+def storage_harms(headline: Headline) -> list[str]:
+    """Those clauses of `harms_and_exclusions` that are about storage."""
+    clauses = []
+    for harm, affected in headline.harmed.items():
+        is_storage = harm not in OVERLOADS
+        if harm is Harm.BROKEN:
+            is_storage = any(run.row.get(key) for run in runs_of(affected) for key in _STORAGE_PROMISES)
+        if is_storage:
+            clauses.append(_harm(harm, affected, headline))
     return clauses
 
 

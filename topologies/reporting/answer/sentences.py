@@ -31,7 +31,7 @@ from topologies.reporting.answer.failures import (
     untried_devices,
     worst_failure,
 )
-from topologies.reporting.answer.harms import harms_and_exclusions
+from topologies.reporting.answer.harms import harms_and_exclusions, storage_harms
 from topologies.reporting.answer.main_reasons import main_limit, typical_run
 from topologies.reporting.answer.phrases import (
     in_contenders,
@@ -70,10 +70,17 @@ def answer(rows: Sequence[RunRow], figure: str | None = None) -> list[str]:
     return [" ".join([*chosen_result(rows, figure), opening, *interruption(rows)]), *doubts(rows), *details]
 
 
-def _sentences(rows: Sequence[RunRow]) -> list[str]:
+def opens_with_storage(rows: Sequence[RunRow]) -> bool:
+    """Whether the first sentence of the headline is about storage."""
+    if are_plain(rows):
+        return False
+    rows = lorawan.competitors(rows) if lorawan.ip_runs(rows) else rows
     headline = decide(rows, in_words=True)
-    if not headline.field:
-        return [_only_invalid(rows)]
+    about_storage = [*storage_harms(headline), *store_clauses(runs_of(headline.field))]
+    return bool(about_storage) and _news_with_store(headline, rows)[0] in about_storage
+
+
+def _news_with_store(headline: Headline, rows: Sequence[RunRow]) -> list[str]:
     runs = runs_of(headline.field)
     news = _news(headline, rows)
     # The store comes first if nothing else failed. Only a violated guarantee is worse news.
@@ -81,6 +88,15 @@ def _sentences(rows: Sequence[RunRow]) -> list[str]:
     if any(run.facts.network_was_hit for run in runs):
         position = HEADLINE_SENTENCES
     news[position:position] = store_clauses(runs)
+    return news
+
+
+def _sentences(rows: Sequence[RunRow]) -> list[str]:
+    headline = decide(rows, in_words=True)
+    if not headline.field:
+        return [_only_invalid(rows)]
+    runs = runs_of(headline.field)
+    news = _news_with_store(headline, rows)
     news += _wrong_readings(runs)
     news += scope.assumptions(runs)
     details = [*failure_details(headline), *scope.not_covered(runs)]

@@ -14,6 +14,7 @@ from topologies.metrics.failures.outages import Outage
 from topologies.metrics.ledger.analysis import DeliveryAnalysis
 from topologies.metrics.ledger.outage_index import stops
 from topologies.metrics.ledger.ownership import Ownership
+from topologies.metrics.ledger.reasons import main_clause
 from topologies.metrics.records.roles import Role, roles_of
 from topologies.metrics.storage.history import Term, terms_of
 from topologies.reporting.charts.lanes import Lane, Mark, Span, Style, time_text
@@ -24,6 +25,7 @@ from underlay.tracing.trace import NODES
 ROWS_MAX = 40
 """With more replicas than this, only leaders are drawn."""
 LABELLED_FAULTS_MAX = 20
+CAUSES_MAX = 3
 _ROW_PX = 16
 
 _ORANGE, _BLUE, _GREEN, _MAUVE, _CYAN, *_ = SERIES_COLOURS
@@ -36,9 +38,10 @@ DISK = Style("disk fault", RED, marker="X")
 LEADS = Style("leader", _BLUE, 0.35, "solid")
 PRIMARY = LEADS._replace(name="primary")
 FOLLOWS = Style("up, not leading", _BLUE, 0.08)
+IDLE = Style("spare or replaced", _BLUE, 0.0, "dotted")
 SHARE = Style("share of the keys", _CYAN, 0.3)
 MOVE = Style("keys move", _ORANGE, 0.5, "solid")
-CHANGE = Style("", _ORANGE, 0.25, "dotted")
+CHANGE = Style("join, leave or replacement", _ORANGE, 0.25, "dotted")
 _TEXT_ONLY = Style("", MUTED, 0.0)
 
 
@@ -59,13 +62,16 @@ class StoreLanes:
         self._outages = [outage for outage in outages if places.intersection(outage.devices)]
         roles = roles_of(analysis.trace)
         self._roles = {host: roles[host] for host in hosts}
+        self._roles |= {sink: [Role("gateway")] for sink in sorted(manifest.sinks)}
         rows = sum(len({role.group for role in roles[host]}) for host in hosts)
         self._only_leaders = rows > ROWS_MAX
 
         window = " to ".join(time_text(t_s, self._end_s) for t_s in (manifest.warmup_s, manifest.stop_s))
         self.notes = [f"Measured from {window}: unavailable for {seconds(length(use.unavailable))} in all."]
-        if use.unavailable:
-            self.notes.append("In that time, a leader or the gateway was missing, or requests got no answer.")
+        longest = sorted(use.unavailable, key=lambda period: -length([period]))[:CAUSES_MAX]
+        self.notes += map(self._cause, sorted(longest))
+        if len(use.unavailable) > CAUSES_MAX:
+            self.notes.append(f"These are the longest {CAUSES_MAX} of {len(use.unavailable)} periods.")
         self.lanes = [self._service("storage", use.unavailable)]
         if manifest.has_sensors and analysis.trace.schedule.clients:
             self.lanes.append(self._service("for clients", use.stalled))
@@ -80,6 +86,13 @@ class StoreLanes:
                 self.lanes[number] = lane._replace(
                     spans=[span._replace(callout=span.style in (CHANGE, MOVE)) for span in lane.spans]
                 )
+
+    def _cause(self, period: Period) -> str:
+        """Why storage was unavailable. A stall is judged whole, even if only a part of it was measured."""
+        stall = next((each for each in self._analysis.stalls.periods if within([each], *period)), period)
+        of_clients = {} if self._manifest.has_sensors else self._use.stalled_s([period])
+        cause = main_clause(of_clients or {self._analysis.storage.of_stall(*stall): 1.0})
+        return f"From {time_text(period[0], self._end_s)}: {cause or 'the cause is unknown'}."
 
     def _service(self, name: str, unavailable: Sequence[Period]) -> Lane:
         start_s, stop_s = self._manifest.warmup_s, self._manifest.stop_s
@@ -139,7 +152,7 @@ class StoreLanes:
         outages = [outage for outage in self._outages if outage.subject == host and stops(outage, NODES)]
         down = union((outage.start_s, outage.until(self._end_s)) for outage in outages)
         rows: defaultdict[str, list[Span]] = defaultdict(list)
-        if not self._only_leaders:
+        if not self._only_leaders or host in self._manifest.sinks:
             for group, span in self._following(host, down):
                 rows[group].append(span)
         for term in self._terms:
@@ -174,13 +187,19 @@ class StoreLanes:
         for group, roles in by_group.items():
             led = [(term.start_s, term.end_s) for term in self._terms if term[:2] == (group, host)]
             free = gaps(union([*down, *led]), 0.0, self._end_s)
-            periods: defaultdict[str, list[Period]] = defaultdict(list)
+            periods: defaultdict[Role, list[Period]] = defaultdict(list)
             for role, following in pairwise([*roles, Role("", start_s=self._end_s)]):
                 # A leader keeps its role until the next election, even if its term has ended.
                 name = {"leader": "replica", "primary": "server"}.get(role.name, role.name)
-                periods[str(Role(name, group))] += within(free, role.start_s, following.start_s)
-            for label, its_periods in periods.items():
-                yield from ((group, Span(*period, FOLLOWS, label)) for period in union(its_periods))
+                periods[Role(name, group)] += within(free, role.start_s, following.start_s)
+            # A change of role gets a callout. That of a new leader belongs to its term.
+            changes_s = [role.start_s for role in roles[1:] if role.name not in ("leader", "primary")]
+            for role, its_periods in periods.items():
+                style = IDLE if role.name in ("spare", "former replica") else FOLLOWS
+                for start_s, end_s in union(its_periods):
+                    is_new = start_s in changes_s and start_s > self._manifest.warmup_s
+                    label = f"{role} from {time_text(start_s, self._end_s)}" if is_new else str(role)
+                    yield group, Span(start_s, end_s, style, label, callout=is_new)
 
     def _timed(self, period: Period, style: Style, what: str) -> Span:
         start_s, end_s = period

@@ -18,6 +18,7 @@ from topologies.reporting import late_runs, without_sensors
 from topologies.reporting.answer.decision import Headline, decide
 from topologies.reporting.answer.programs import are_plain
 from topologies.reporting.answer.result import main_criterion
+from topologies.reporting.answer.sentences import opens_with_storage
 from topologies.reporting.charts import distributions as charts
 from topologies.reporting.charts import network_traffic as drawing
 from topologies.reporting.charts import time_charts
@@ -120,18 +121,21 @@ def _time_lines(shown: Sequence[ShownRun]) -> Values:
     """A time line comes first if the answer is about its subject, and otherwise in that subject's section."""
     summaries = [run.summary for run in shown]
     store = [(chart.title, chart.svgs(f"store{n}")) for n, chart in enumerate(store_charts(shown))]
-    was_hit = any(run.row.facts.store_was_hit or run.summary.changes for run in shown)
+    changed = any(run.changes for run in summaries)
     network_was_hit = any(run.row.facts.network_was_hit for run in shown)
-    is_first = (was_hit and not network_was_hit) or is_about_storage(summaries)
-    is_first |= without_sensors.applies(summaries)
+    is_first = (changed and not network_was_hit) or is_about_storage(summaries)
+    if store and not is_first:
+        is_first = without_sensors.applies(summaries) or opens_with_storage([run.row for run in shown])
     jobs: dict[str, list[tuple[str, dict[str, str]]]] = {}
     for n, (name, chart) in enumerate(job_charts(shown)):
         jobs.setdefault(name, []).append((chart.title, chart.svgs(f"job-lanes{n}")))
     costs = [cost for run in summaries for cost in run.fault_costs]
     job_is_first = any(cost.repeated_tasks for cost in costs) and not any(cost.missed for cost in costs)
     first_jobs = list(chain(*jobs.values())) if job_is_first else []
+    first_store = store if is_first else []
+    store_leads = changed or any(run.tier.unavailable_s for run in summaries)
     return {
-        "first_lanes": first_jobs + (store if is_first else []),
+        "first_lanes": first_store + first_jobs if store_leads else first_jobs + first_store,
         "has_job_lanes": bool(jobs),
         "job_lanes": {} if job_is_first else jobs,
         "store_lanes": [] if is_first else store,

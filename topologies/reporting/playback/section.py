@@ -108,7 +108,8 @@ def _fault_list(run: ShownRun) -> list[str]:
     for outage in run.summary.outages:
         alike[outage.kind, outage.start_s, outage.end_s].append(outage)
     texts = [
-        f"{name_outages(outages)} from {run_time(start_s, 0)} {f'to {run_time(end_s, 0)}' if end_s else 'on'}"
+        f"{name_outages(outages)} from {run_time(round(start_s, 1))} "
+        + (f"to {run_time(round(end_s, 1))}" if end_s else "on")
         for (_, start_s, end_s), outages in alike.items()
     ]
     return [f"Faults: {abridged_list(texts, _FAULTS_LISTED)}."] if texts else []
