@@ -12,8 +12,21 @@ def charts_of(run):
 def drawn(chart, *styles):
     """The worker and the task of each span in one of these styles, in order of time."""
     spans = [(span, lane.name) for lane in chart.lanes for span in lane.spans if span.style.name in styles]
+    # An outage that interrupts an attempt splits its bar. The part before the outage stands for it.
+    spans = [(span, worker) for span, worker in spans if not _continues(chart, worker, span)]
     spans.sort(key=lambda found: found[0].start_s)
     return [(worker, span.label.removesuffix(" again")) for span, worker in spans]
+
+
+def _continues(chart, worker, span):
+    own = [one for lane in chart.lanes if lane.name == worker for one in lane.spans]
+    own = [one for one in own if one.label == span.label and one is not span]
+    return any(
+        earlier.style == span.style and (stall.start_s, stall.end_s) == (earlier.end_s, span.start_s)
+        for stall in own
+        if stall.style.name == "assigned, but the worker is down"
+        for earlier in own
+    )
 
 
 def assert_lanes_have_the_counts(run):

@@ -441,9 +441,26 @@ def label(run: RunRow, keys: Sequence[str], taken: Collection[str] = ()) -> str:
             parts.append(f"{key}={value}")
         elif isinstance(value, str) and value not in taken:
             parts.append(value)
+        elif ending == "fault" and value and isinstance(value, list):
+            parts.append(" + ".join(map(_table_text, value)))
         else:
             parts.append(f"{ending}={value}")
     return "/".join(parts)
+
+
+def _table_text(table: Any) -> str:
+    """The kind and all other keys, because runs with the same label are taken together.
+
+    >>> _table_text({"when": {"event": "attempt-began", "nth": 2}, "kind": "crash"})
+    'crash when=(event=attempt-began nth=2)'
+    """
+    if not isinstance(table, Mapping):
+        return str(table)
+    words = [str(table["kind"])] if "kind" in table else []
+    for key, value in table.items():
+        if key != "kind":
+            words.append(f"{key}=({_table_text(value)})" if isinstance(value, Mapping) else f"{key}={value}")
+    return " ".join(words)
 
 
 def ranked(contenders: Iterable[Contender], figure: Criterion) -> list[Rank]:

@@ -9,6 +9,7 @@ from math import inf
 from topologies.metrics.ledger.analysis import DeliveryAnalysis
 from topologies.metrics.records.job_attempts import read_histories
 from topologies.metrics.records.trace_data import TraceData, has_end_record
+from topologies.reporting.answer.phrases import naming_in_words
 from topologies.reporting.answer.store import STORE_NAMES
 from topologies.reporting.charts.job_lanes import job_chart
 from topologies.reporting.charts.lanes import Chart, time_text
@@ -32,9 +33,7 @@ def store_charts(shown: Sequence[ShownRun], trace_bytes_max: float = TRACE_BYTES
         first_seed = [run for run in runs if run.row.seed == runs[0].row.seed]
         # Differences below a tenth of a second do not show.
         run = max(first_seed, key=lambda run: round(run.summary.tier.unavailable_s, 1))
-        title = f"The {STORE_NAMES[kind]} store over time"
-        if len(runs) > 1:
-            title += f" ({run.row.name}, seed {run.row.seed}; one of {len(runs)} runs)"
+        title = f"The {STORE_NAMES[kind]} store over time{_which(run, runs)}"
         charts.append(_labelled(_store_chart(run, title), run))
     return charts
 
@@ -53,12 +52,18 @@ def job_charts(
     run = max(runs, key=lambda run: run.summary.job_repeated_tasks or 0)
     charts = []
     for job in read_histories(run.folder):
-        title = f"The job {job.name} over time"
-        if len(runs) > 1:
-            title += f" ({run.row.name}, seed {run.row.seed}; one of {len(runs)} runs)"
+        title = f"The job “{job.name}” over time{_which(run, runs)}"
         chart = job_chart(title, job, run.manifest, run.summary.outages)
         charts.append((job.name, _labelled(chart, run)))
     return charts
+
+
+def _which(run: ShownRun, runs: Sequence[ShownRun]) -> str:
+    """The end of a title, which tells the run from the others."""
+    if len(runs) == 1:
+        return ""
+    name = naming_in_words([other.row for other in runs])(run.row)
+    return f" ({name}, seed {run.row.seed}; one of {len(runs)} runs)"
 
 
 def _is_readable(run: ShownRun, trace_bytes_max: float) -> bool:

@@ -7,6 +7,8 @@ import pytest
 import topologies
 from tests.topologies.job_lanes import assert_lanes_have_the_counts, charts_of, drawn
 from topologies.reporting.charts import job_lanes
+from topologies.reporting.shown_runs import shown_runs
+from topologies.reporting.time_lines import printed_charts
 
 pytestmark = pytest.mark.experiment
 
@@ -67,10 +69,50 @@ def test_a_stopped_worker_loses_its_output_and_leaves_the_store_alone(simulate):
     assert_lanes_have_the_counts(run)
     (chart,) = charts_of(run)
     assert [lane.name for lane in chart.lanes if lane.marks] == ["store2"]
+    assert run.summary.fault_costs[0].label == "stop-service worker store2 at 10.0 s"
+    assert chart.notes[0].endswith("and repeated 2 of them.")
     assert run.summary.fault_costs[0].outcome == "blamed for 2 repeated tasks; the job count took 1.3 s"
     started = [(r["device"], r["node"]) for r in run.trace() if r["event"] == "node-started" and r["t"] > 0]
     assert started == [("store2", "work")]
     assert (run.verdict.state, run.summary.tier.unavailable_s) == ("safe", 0)
+
+
+@pytest.mark.parametrize("nth", [1, 3])
+def test_a_paused_worker_works_only_before_and_after_its_pause(nth, simulate):
+    run = simulate({"kind": "pause", "for_s": 0.8, "when": {"event": "attempt-began", "nth": nth}})
+    assert_lanes_have_the_counts(run)
+    (chart,) = charts_of(run)
+    ((worker, label),) = drawn(chart, "down")
+    (pause,) = [span for lane in chart.lanes for span in lane.spans if span.style.name == "down"]
+    assert label == f"pause {worker} until {1000 * (pause.end_s - chart.start_s):.0f} ms"
+    assert drawn(chart, "assigned, but the worker is down")
+    (lane,) = [lane for lane in chart.lanes if lane.name == worker]
+    work = [span for span in lane.spans if span.style.name in ("map (m)", "reduce (r)")]
+    assert all(span.end_s <= pause.start_s or span.start_s >= pause.end_s for span in work)
+    resumed = next(span for span in work if span.start_s == pause.end_s)
+    assert chart.share(resumed.end_s) - chart.share(resumed.start_s) > 0.01
+
+
+def test_a_wait_for_lost_output_names_the_dead_worker_and_the_task(simulate):
+    spec = SPEC | {"storage": {"kind": "paxos", "hosts": 5}}
+    spec["sensor"] = [{"kind": "temperature", "period_s": 0.05}]
+    spec["network"] = SPEC["network"] | {"birdhouses": 6}  # enough for several maps on a worker
+    run = simulate({"kind": "crash", "when": {"event": "attempt-began", "nth": 4}}, spec=spec)
+    (chart,) = charts_of(run)
+    (lost,) = [record for record in run.trace() if record["event"] == "attempt-discarded"]
+    marks = [(lane.name, mark.at_s, mark.label) for lane in chart.lanes for mark in lane.marks]
+    assert marks == [("job", lost["t"], lost["worker"]), (lost["worker"], lost["t"], f"m{lost['task']} lost")]
+    (wait,) = [span for span in chart.lanes[0].spans if span.end_s == lost["t"]]
+    assert wait.label.endswith(f" until {lost['worker']} is declared dead")
+
+
+def test_the_time_lines_of_a_sweep_name_their_setting(tmp_path):
+    settings = {"fault": [[], [STOP | AT_FIRST_ATTEMPT]]}
+    topologies.compare(SPEC, settings=settings, fabric="simulation", out=tmp_path, workers=1, report=False)
+    runs = shown_runs(sorted(trace.parent for trace in tmp_path.glob("*/trace.jsonl")))
+    store, job = (chart.title for chart in printed_charts(runs, None))
+    assert "(fault none, seed 1; one of 2 runs)" in store
+    assert "stop-service" in job
 
 
 def test_the_only_worker_can_stop_beside_the_gateway_and_the_coordinator(simulate):
@@ -78,7 +120,8 @@ def test_the_only_worker_can_stop_beside_the_gateway_and_the_coordinator(simulat
     run = simulate(STOP | AT_FIRST_ATTEMPT | {"for_s": 2}, spec=spec)
     assert_lanes_have_the_counts(run)
     (chart,) = charts_of(run)
-    assert drawn(chart, "down") == [("sink", "stop-service worker sink")]
+    ((lane, label),) = drawn(chart, "down")
+    assert (lane, label.partition(" until 2,0")[0]) == ("sink", "stop-service worker sink")
     assert drawn(chart, "no result: worker declared dead")
     assert (run.jobs[0].state, run.summary.row["scheduled_ratio"]) == ("done", 1)
 
@@ -87,7 +130,8 @@ def test_a_restarted_coordinator_cancels_the_running_attempts(simulate):
     run = simulate({"kind": "crash", "device": "sink", "for_s": 1} | AT_FIRST_ATTEMPT)
     assert_lanes_have_the_counts(run)
     (chart,) = charts_of(run)
-    assert drawn(chart, "down") == [("job", "crash sink")]
+    ((lane, label),) = drawn(chart, "down")
+    assert (lane, label.partition(" until 1,0")[0]) == ("job", "crash sink")
     assert drawn(chart, "cancelled")
     assert run.summary.fault_costs[0].repeated_tasks == run.jobs[0].repeated_tasks > 0
 
@@ -150,7 +194,7 @@ def test_the_report_has_failed_attempts_and_the_name_as_text(simulate, tmp_path)
     assert_lanes_have_the_counts(run)
     assert drawn(charts_of(run)[0], "failed")
     page = (run.folder / "report.html").read_text()
-    assert "The job &lt;b&gt;&#34;&amp;$x$ over time" in page
+    assert "The job “&lt;b&gt;&#34;&amp;$x$” over time" in page
     assert page.count(">job</text>") == 2  # in the wide and the narrow drawing
     assert '<b>"&' not in page
 
@@ -161,10 +205,12 @@ def test_the_time_line_follows_that_of_a_store_that_was_unavailable(simulate):
     run = simulate(crash, STOP | AT_FIRST_ATTEMPT, report=True)
     assert run.summary.tier.unavailable_s
     page = (run.folder / "report.html").read_text()
-    assert page.index("store over time") < page.index("The job count over time") < page.index('id="playback"')
+    assert (
+        page.index("store over time") < page.index("The job “count” over time") < page.index('id="playback"')
+    )
 
 
 def test_the_time_line_comes_first_if_a_fault_hit_only_the_job(simulate):
     page = (simulate(STOP | AT_FIRST_ATTEMPT, report=True).folder / "report.html").read_text()
-    assert page.index("The job count over time") < page.index('<div class="opening">')
-    assert page.count("<b>The job count over time") == 1
+    assert page.index("The job “count” over time") < page.index('<div class="opening">')
+    assert page.count("<b>The job “count” over time") == 1

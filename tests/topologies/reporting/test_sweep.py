@@ -9,6 +9,7 @@ import topologies
 from tests.topologies.reporting.headlines import answer
 from tests.topologies.reporting.rows import repeated, run
 from topologies.ranking.contenders import contenders_of
+from topologies.reporting.answer import sentences
 from topologies.reporting.key_figures import entries
 from topologies.reporting.sweep import Sweep, chosen_figure
 from underlay.errors import InputError
@@ -56,6 +57,46 @@ def drawn(rows, figure=None):
 )
 def test_the_answer_claims_only_what_was_tried(rows, expected):
     assert expected in " ".join(answer(rows))
+
+
+def with_durations(rows, *durations_s):
+    return [
+        row._replace(row=row.row | {"job_duration_s": s}) for row, s in zip(rows, durations_s, strict=True)
+    ]
+
+
+@pytest.mark.parametrize(
+    ("rows", "expected"),
+    [
+        (
+            with_durations(swept([1, 2], a=[1, 1]), 4, 2),
+            "As x goes from 1 to 2, job_duration_s goes from 4 s to 2 s.",
+        ),
+        (
+            with_durations(swept([1, 2, 3], a=[1, 1, 1]), 4, None, 2),
+            "As x goes from 1 to 3, job_duration_s goes from 4 s to 2 s, and has no value for (x 2).",
+        ),
+        (
+            with_durations(swept([1, 2], a=[1, 1], b=[1, 1]), 4, 2, 9, 3),
+            "Among 4 settings, job_duration_s ranges from 2 s (a with x 2) to 9 s (b with x 1).",
+        ),
+    ],
+)
+def test_the_answer_opens_with_the_chosen_figure(rows, expected):
+    opening, *details = answer(rows)
+    assert sentences.answer(rows, "job_duration_s") == [f"{expected} {opening}", *details]
+
+
+@pytest.mark.parametrize("last", [0.2, None])
+def test_bad_news_comes_before_the_chosen_figure(last):
+    rows = with_durations(swept([1, 2], a=[1, last]), 4, 2)
+    assert sentences.answer(rows, "job_duration_s")[0].startswith(f"{answer(rows)[0]} As x goes")
+
+
+def test_swept_faults_have_short_labels_that_differ():
+    faults = [[], [{"kind": "crash", "at_s": 5}], [{"kind": "crash", "for_s": 5}, {"kind": "pause"}]]
+    names = [each.name for each in contenders_of([run("a", 1, settings={"fault": one}) for one in faults])]
+    assert names == ["fault=[]", "crash at_s=5", "crash for_s=5 + pause"]
 
 
 def test_a_curve_has_the_means_and_a_gap_at_invalid_runs():

@@ -36,6 +36,7 @@ from topologies.metrics.records.faults import BegunFault
 from topologies.metrics.records.job_attempts import workers_of
 from topologies.metrics.records.roles import roles_of
 from underlay.faults import BadSensor, LoseDisk, RotDisk, inverse_of
+from underlay.faults.kinds import ServiceFault
 from underlay.support.intervals import Period, length, union
 from underlay.wording import abridged_list, counted, with_article
 
@@ -359,11 +360,15 @@ def _client_stalls_s(use: StoreUse) -> dict[Finding, float]:
 def _label(kind: str, faults: Sequence[BegunFault]) -> str:
     if not faults:
         return kind
-    first = faults[0]
+    subjects = list(dict.fromkeys(_subject(begun) for begun in faults))
     if len(faults) == 1:
-        return f"{kind} {first.fault.subject}".rstrip() + f" at {run_time(first.t_s, 1)}"
-    subjects = list(dict.fromkeys(begun.fault.subject for begun in faults))
+        return f"{kind} {subjects[0]}".rstrip() + f" at {run_time(faults[0].t_s, 1)}"
     return f"{len(faults):,} × {kind} {abridged_list(subjects, 2)}".rstrip()
+
+
+def _subject(begun: BegunFault) -> str:
+    fault = begun.fault
+    return f"{fault.service} {fault.subject}" if isinstance(fault, ServiceFault) else fault.subject
 
 
 def _named(devices: Iterable[str]) -> str:

@@ -56,6 +56,8 @@ class JobHistory:
     tasks: dict[Task, list[Attempt]] = field(default_factory=dict)
     has_all_attempts: bool = True
     """False for a trace of an early release, which recorded only the ends of attempts."""
+    declared_dead: list[tuple[float, str]] = field(default_factory=list)
+    """When the coordinator gave up which worker during the job."""
 
     @property
     def attempts(self) -> list[Attempt]:
@@ -132,8 +134,11 @@ class JobRecords:
 
     @reads("worker-lost")
     def _on_worker_lost(self, record: Record) -> None:
+        worker = device_of(record["worker"])
+        for job in self._open(record["device"]):
+            job.declared_dead.append((record["t"], worker))
         for attempt in self._running(record["device"]):
-            if attempt.worker == device_of(record["worker"]):
+            if attempt.worker == worker:
                 attempt.given_up_s.append(record["t"])
                 _end([attempt], "lost", record["t"])
 
@@ -151,8 +156,11 @@ class JobRecords:
         job.duration_s = record["seconds"] if job.state == "done" else None
         _end(job.attempts, "cancelled", record["t"])
 
+    def _open(self, coordinator: str) -> list[JobHistory]:
+        return [job for job in self.jobs.values() if job.coordinator == coordinator and job.end_s == inf]
+
     def _running(self, coordinator: str) -> list[Attempt]:
-        jobs = [job for job in self.jobs.values() if job.coordinator == coordinator and job.end_s == inf]
+        jobs = self._open(coordinator)
         return [attempt for job in jobs for attempt in job.attempts if attempt.outcome == "running"]
 
 

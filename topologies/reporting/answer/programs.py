@@ -93,16 +93,16 @@ def plain_answer(rows: Sequence[RunRow], chosen: str | None = None) -> list[str]
 
 
 def chosen_result(rows: Sequence[RunRow], chosen: str | None) -> list[str]:
-    """A sentence on a program's figure, on one of its columns, or on any column of a plain network."""
+    """A sentence on a program's figure, or on any column."""
     own = own_figures(rows)
     column = figures.named(chosen or "", own)
-    if not chosen or not (own or are_plain(rows)):
+    if not chosen:
         return []
     field = points(rows)
     if chosen in own:
         return [f"{_range(field)}{text}." for text in _result(field, chosen)]
     figure = own_criteria(own).get(chosen)
-    if figure is None and column and are_plain(rows):
+    if figure is None and column:
         figure = compared(column, chosen, chosen.removeprefix(column.name))
     if figure is None:
         return []
@@ -160,9 +160,9 @@ def _invalid(rows: Sequence[RunRow], field: Sequence[Contender]) -> Iterator[str
 
 
 def _trend_key(field: Sequence[Contender]) -> str | None:
-    """The swept key, if there is only one and its values are numbers. Other points have no order."""
+    """The swept key, if nothing else varies and its values are numbers. Other points have no order."""
     runs = runs_of(field)
-    keys = swept_keys(runs)
+    keys = swept_keys(runs) if len({run.name for run in runs}) == 1 else []
     return keys[0] if len(keys) == 1 and are_numbers(values_of(runs, keys[0])) else None
 
 
@@ -204,14 +204,21 @@ def _change(field: Sequence[Contender], figure: Criterion) -> str:
         if not means:
             return "has no value"
         low, high = (extreme(means, key=lambda name: means[name]) for extreme in (min, max))
-        return f"ranges from {figure.format(means[low])} ({low}) to {figure.format(means[high])} ({high})"
+        text = f"ranges from {figure.format(means[low])} ({low}) to {figure.format(means[high])} ({high})"
+        return text + _without_value(field, figure)
     text = f"goes from {_text(field[0], figure)} to {_text(field[-1], figure)}"
     ends = [means[point.name] for point in (field[0], field[-1]) if point.name in means]
     for extreme in (max, min) if ends else ():
         name = extreme(means, key=lambda name: means[name])
         if figure.differs([abs(means[name]), abs(extreme(ends))]):
             text += f" (but {figure.format(means[name])} with {name})"
-    return text
+    return text + _without_value(field[1:-1], figure)
+
+
+def _without_value(field: Sequence[Contender], figure: Criterion) -> str:
+    """A point without a value, such as that of an unfinished job, may be the worst."""
+    missing = [f"({point.name})" for point in field if point.mean(figure) is None]
+    return f", and has no value for {listed(missing)}" if missing else ""
 
 
 def _text(point: Contender, figure: Criterion) -> str:

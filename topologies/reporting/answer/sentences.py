@@ -21,6 +21,7 @@ from topologies.ranking.elimination import Standing, best_at
 from topologies.reporting.answer import clients, lorawan, scope
 from topologies.reporting.answer.contest import seeds_for_all_victims
 from topologies.reporting.answer.decision import (
+    GOOD_RATE,
     Harm,
     Headline,
     decide,
@@ -67,7 +68,15 @@ def answer(rows: Sequence[RunRow], figure: str | None = None) -> list[str]:
     opening, *details = _sentences(lorawan.competitors(rows) if ip_runs else rows)
     if ip_runs:
         details.insert(0, sentence(lorawan.ip_clause(ip_runs)))
-    return [" ".join([*chosen_result(rows, figure), opening, *interruption(rows)]), *doubts(rows), *details]
+    chosen = chosen_result(rows, figure)
+    first = [opening, *chosen] if chosen and _has_bad_news(rows) else [*chosen, opening]
+    return [" ".join([*first, *interruption(rows)]), *doubts(rows), *details]
+
+
+def _has_bad_news(rows: Sequence[RunRow]) -> bool:
+    headline = decide(rows)
+    is_poor = not headline.ranks or headline.ranks[-1].mean < GOOD_RATE
+    return is_poor or bool(harms_and_exclusions(headline, rows))
 
 
 def opens_with_storage(rows: Sequence[RunRow]) -> bool:

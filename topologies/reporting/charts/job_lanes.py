@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
-from itertools import accumulate, pairwise
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from itertools import accumulate, groupby, pairwise
 from math import inf
 from statistics import median_low
 
@@ -22,6 +22,7 @@ from topologies.metrics.records.job_attempts import Attempt, JobHistory, Task, w
 from topologies.reporting.charts.lanes import Chart, Lane, Mark, Span, Style
 from topologies.reporting.charts.palette import INK, MUTED, RED, SERIES_COLOURS
 from underlay.faults.services import WORKER
+from underlay.support.intervals import Period, gaps, union, within
 from underlay.tracing.trace import NODES
 from underlay.wording import abridged_list, counted
 
@@ -43,6 +44,7 @@ _DONE = {
 }
 _REPEAT = Style("repeated task", INK, 0.0, "solid")
 _WAITING = Style("reducer waits for the maps", SERIES_COLOURS[4], 0.08, "dotted")
+_STALLED = Style("assigned, but the worker is down", MUTED, 0.0, "dashed")
 _WASTED = {
     "failed": Style("failed", RED, 0.5, "solid"),
     "overtaken": Style("no result: another attempt won", SERIES_COLOURS[6], 0.15, "dashed"),
@@ -53,6 +55,7 @@ _WASTED = {
 _DOWN = Style("down", RED, 0.5)
 _HINDERED = Style("other fault", RED, 0.1, "dotted")
 _OUTPUT_LOST = Style("map output lost", RED, marker="x")
+_DECLARED_DEAD = Style("worker declared dead", RED, marker="v")
 _FATES = {
     "done": "finished",
     "failed": "failed",
@@ -89,17 +92,19 @@ def job_chart(title: str, job: JobHistory, manifest: Manifest, outages: Sequence
     for worker in workers:
         if worker in chosen:
             own = [attempt for attempt in attempts if attempt.worker == worker]
-            spans = [span for attempt in own for span in _spans(attempt, mapped_s, end_s)]
-            lost_s = [t_s for attempt in own for t_s in attempt.given_up_s if t_s > attempt.end_s]
-            marks = [Mark(t_s, _OUTPUT_LOST) for t_s in lost_s]
+            down = union((one.start_s, one.until(inf)) for one in _of(worker, outages) if _is_down(one))
+            spans = [span for attempt in own for span in _spans(attempt, mapped_s, end_s, down)]
+            marks = _lost_outputs(job, own)
             lanes.append(_lane(worker, spans, marks, _of(worker, outages), job, rows=2 if own else 1))
 
     edges_s = {t_s for one in job.attempts for t_s in (one.start_s, min(one.end_s, end_s))}
-    times_s = sorted({job.start_s, end_s, *edges_s})
+    edges_s |= {outage.until(end_s) for outage in outages}
+    times_s = sorted({job.start_s, end_s, *edges_s, *_awaited_deaths(job)})
     share, shortened = _axis(times_s, _longest_drawn_s(job))
     spans = [_wait(job, *gap) for gap in shortened]
     at_coordinator = [outage for outage in _of(job.coordinator, outages) if not is_stopped_worker(outage)]
-    lanes.insert(0, _lane("job", spans, [], at_coordinator, job, rows=1))
+    marks = [Mark(t_s, _DECLARED_DEAD, worker) for t_s, worker in job.declared_dead]
+    lanes.insert(0, _lane("job", spans, marks, at_coordinator, job, rows=1))
     ticks_s = (end_s, job.start_s, *(t_s for gap in shortened for t_s in reversed(gap)), *times_s)
     notes.append(f"Times count from the submission, at {run_time(job.start_s, 1)} of the run.")
     if shortened:
@@ -114,18 +119,41 @@ def _since(job: JobHistory, t_s: float) -> str:
     return f"{1000 * elapsed_s:,.0f} ms" if elapsed_s < 10 else f"{elapsed_s:,.2f} s"
 
 
+def _lost_outputs(job: JobHistory, attempts: Sequence[Attempt]) -> list[Mark]:
+    """One mark for the outputs that were lost in the same millisecond."""
+    lost = sorted((t_s, one.task) for one in attempts for t_s in one.given_up_s if t_s > one.end_s)
+    groups = [list(group) for _, group in groupby(lost, lambda loss: _since(job, loss[0]))]
+    return [Mark(group[0][0], _OUTPUT_LOST, f"{_names(task for _, task in group)} lost") for group in groups]
+
+
+def _awaited_deaths(job: JobHistory) -> dict[float, str]:
+    """When those workers were declared dead whose attempts or outputs the coordinator then gave up."""
+    given_up = [(t_s, attempt.worker) for attempt in job.attempts for t_s in attempt.given_up_s]
+    return {
+        dead_s: dead
+        for dead_s, dead in job.declared_dead
+        if any(worker == dead and t_s >= dead_s for t_s, worker in given_up)
+    }
+
+
 def _wait(job: JobHistory, start_s: float, end_s: float) -> Span:
-    """Names the tasks that ran throughout. While a map runs, the reducers are left out."""
+    """Names the death that ended it, or else the tasks that ran throughout: the maps, if there are any."""
     tasks = sorted({one.task for one in job.attempts if one.start_s <= start_s and end_s <= one.end_s})
     awaited = [task for task in tasks if task[0] == "map"] or tasks
     label = f"waits {seconds(end_s - start_s)}"
-    if awaited:
-        label += f" for {abridged_list([_name(task) for task in awaited], 3)}"
+    if dead := _awaited_deaths(job).get(end_s):
+        label += f" until {dead} is declared dead"
+    elif awaited:
+        label += f" for {_names(awaited)}"
     return Span(start_s, end_s, _WAIT, label, callout=True)
 
 
 def _of(device: str, outages: Sequence[Outage]) -> list[Outage]:
     return [outage for outage in outages if device in outage.devices]
+
+
+def _is_down(outage: Outage) -> bool:
+    return stops(outage, NODES) or stops(outage, WORKER)
 
 
 def _lane(
@@ -138,13 +166,15 @@ def _lane(
     scale = rows / (rows + 1)
     spans = [span._replace(low=span.low * scale, high=span.high * scale) for span in spans]
     for outage in outages:
-        style = _DOWN if stops(outage, NODES) or stops(outage, WORKER) else _HINDERED
-        start_s = max(outage.start_s, job.start_s)
-        spans.append(Span(start_s, outage.until(job.end_s), style, outage.name, callout=True, low=scale))
+        style = _DOWN if _is_down(outage) else _HINDERED
+        start_s, end_s = max(outage.start_s, job.start_s), outage.until(job.end_s)
+        label = outage.name + (f" until {_since(job, end_s)}" if end_s < job.end_s else "")
+        spans.append(Span(start_s, end_s, style, label, callout=True, low=scale))
     return Lane(name, [band, *spans], marks, _ROW_PX * (rows + 1))
 
 
-def _spans(attempt: Attempt, mapped_s: float, end_s: float) -> Iterator[Span]:
+def _spans(attempt: Attempt, mapped_s: float, end_s: float, down: Sequence[Period]) -> Iterator[Span]:
+    """An attempt that finished is drawn as work only while its worker was up."""
     kind, _ = attempt.task
     low, high = (0.52, 1.0) if kind == "map" else (0.0, 0.48)
     start_s, end_s = attempt.start_s, min(attempt.end_s, end_s)
@@ -152,9 +182,13 @@ def _spans(attempt: Attempt, mapped_s: float, end_s: float) -> Iterator[Span]:
     style = _DONE[kind] if attempt.outcome == "done" else _WASTED[attempt.outcome]
     is_unusual = attempt.is_repeat or attempt.outcome != "done"
     whole = Span(start_s, end_s, style, label, is_unusual, low, high)
-    if kind == "reduce" and attempt.outcome == "done" and start_s < mapped_s:
-        yield whole._replace(end_s=min(mapped_s, end_s), style=_WAITING)
-        yield whole._replace(start_s=min(mapped_s, end_s), label=_name(attempt.task), callout=False)
+    if attempt.outcome == "done":
+        work_s = min(max(start_s, mapped_s), end_s) if kind == "reduce" else start_s
+        parts = [(*period, _WAITING) for period in gaps(down, start_s, work_s)]
+        parts += [(*period, _STALLED) for period in within(down, start_s, end_s)]
+        parts += [(*period, style) for period in gaps(down, work_s, end_s) or [(end_s, end_s)]]
+        for from_s, to_s, part in parts:
+            yield Span(from_s, to_s, part, label, is_unusual and from_s == start_s, low, high)
     else:
         yield whole
     if attempt.is_repeat:
@@ -184,14 +218,14 @@ def _axis(
 
     Those that are longer than `long_s` take `_WAITS_SHARE` of the axis, unless they would take less anyway.
     """
-    gaps = list(pairwise(times_s))
-    shortened = [(a, b) for a, b in gaps if b - a > long_s]
+    steps = list(pairwise(times_s))
+    shortened = [(a, b) for a, b in steps if b - a > long_s]
     waits_s = sum(b - a for a, b in shortened)
     room_s = (times_s[-1] - times_s[0] - waits_s) * _WAITS_SHARE / (1 - _WAITS_SHARE)
     if not 0 < room_s < waits_s:
         shortened = []
     scale = room_s / waits_s if shortened else 1.0
-    places = [0.0, *accumulate((b - a) * (scale if (a, b) in shortened else 1.0) for a, b in gaps)]
+    places = [0.0, *accumulate((b - a) * (scale if (a, b) in shortened else 1.0) for a, b in steps)]
 
     def share(t_s: float) -> float:
         n = bisect_right(times_s, t_s)
@@ -209,7 +243,7 @@ def _result(job: JobHistory) -> str:
     if job.duration_s is not None:
         state = f"took {seconds(job.duration_s)}"
     tasks = f"{kinds['map']:,} map and {counted(kinds['reduce'], 'reduce task')}"
-    repeated = len(job.repeated) or "none"
+    repeated = f"{len(job.repeated):,} of them" if job.repeated else "none"
     return f"The job {state}. Its coordinator on {job.coordinator} began {tasks}, and repeated {repeated}."
 
 
@@ -229,6 +263,10 @@ def _stories(job: JobHistory, tasks: Sequence[Task]) -> Iterator[str]:
         yield f"{_name(task)} {'; '.join(steps)}."
     if len(tasks) > _NOTES_MAX:
         yield f"The fates of {counted(len(tasks) - _NOTES_MAX, 'further task')} are only drawn."
+
+
+def _names(tasks: Iterable[Task]) -> str:
+    return abridged_list([_name(task) for task in tasks], 3)
 
 
 def _name(task: Task) -> str:
