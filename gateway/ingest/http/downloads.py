@@ -37,7 +37,7 @@ class PacedResponses:
                 response = json_response(problem, 503, {"Retry-After": "1"})
                 await response(scope, receive, send)
             elif len(message.get("body", b"")) > SMALL_BYTES:
-                await self._send_remnants(message, send)
+                await self._send_in_pieces(message, send)
             else:
                 await send(message)
 
@@ -50,7 +50,7 @@ class PacedResponses:
         # A response of unknown length counts as large.
         return length is None or int(length) > SMALL_BYTES
 
-    async def _send_remnants(self, message: Message, send: Send) -> None:
+    async def _send_in_pieces(self, message: Message, send: Send) -> None:
         body = message["body"]
         self._sending_bytes += len(body)
         try:

@@ -85,7 +85,7 @@ class Reassembler:
                 del self._partial[source, token]
 
 
-def send_remnants(ctx: Context, to: Address, token: int, data: bytes) -> None:
+def send_in_pieces(ctx: Context, to: Address, token: int, data: bytes) -> None:
     # An empty message still needs one piece.
     starts = range(0, max(1, len(data)), PIECE_BYTES)
     for start in starts:
@@ -152,7 +152,7 @@ class ClientStub(Node):
                 ctx.reset_stream(server)
                 self.on_peer_down(ctx, server)
             self._silent_since_s.setdefault(server, ctx.now)
-            send_remnants(ctx, server, self._token, _encode(request))
+            send_in_pieces(ctx, server, self._token, _encode(request))
         self._calls[self._token] = _Call(caller, request.number, unanswered=list(self._servers))
         may_be_partial = isinstance(request, AskJobs) and len(self._servers) > 1
         timeout_s = LIST_TIMEOUT_S if may_be_partial else TIMEOUT_S
@@ -236,7 +236,7 @@ class ServerStub(Node):
             case JobTold(number) | JobsTold(number) | RowsTold(number) | PlanTold(number):
                 if number in self._asking:
                     client, token = self._asking.pop(number)
-                    send_remnants(ctx, client, token, _encode(message))
+                    send_in_pieces(ctx, client, token, _encode(message))
 
     def on_peer_down(self, ctx: Context, peer: Address) -> None:
         self._pieces.forget(peer)

@@ -519,7 +519,7 @@ def test_packing_is_mentioned_before_storing_and_only_if_it_is_off(service, tmp_
     assert "unpacked-import" in caplog.text
 
 
-def test_a_result_is_downloaded_remnants(service, tmp_path, monkeypatch):
+def test_a_result_is_downloaded_in_pieces(service, tmp_path, monkeypatch):
     send, sizes = ApiClient._send, []
 
     def measure(client, request):

@@ -43,7 +43,7 @@ def test_the_file_is_exact_wherever_chunks_end(body, expected):
         assert (b"".join(pieces), fields) == (JPEG, expected)
 
 
-def test_the_file_is_passed_on_remnants():
+def test_the_file_is_passed_on_in_pieces():
     pieces, _ = read(HEAD + JPEG * 10_000 + TAIL, 1024)
     assert max(map(len, pieces)) <= 1024
 

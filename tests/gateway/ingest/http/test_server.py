@@ -110,11 +110,11 @@ FRAGMENTS = st.sampled_from(
 @settings(max_examples=60, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(st.lists(FRAGMENTS, min_size=1, max_size=8), st.booleans())
 @pytest.mark.slow
-def test_no_bytes_end_the_gateway(place: Cluster, fragments: list[bytes], remnants: bool) -> None:
+def test_no_bytes_end_the_gateway(place: Cluster, fragments: list[bytes], in_pieces: bool) -> None:
     with connected(place) as bad:
         bad.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         with suppress(ConnectionError):
-            for part in fragments if remnants else [b"".join(fragments)]:
+            for part in fragments if in_pieces else [b"".join(fragments)]:
                 bad.sendall(part)
                 if select.select([bad], [], [], 0.01)[0] and not bad.recv(65536):
                     break  # it has been cut off

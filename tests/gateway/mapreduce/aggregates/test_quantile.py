@@ -58,7 +58,7 @@ def test_add_many_rejects_what_add_rejects(value):
 
 @pytest.mark.integration
 @pytest.mark.parametrize("columnar_bytes", [0, 1 << 30], ids=["by columns", "by rows"])
-def test_a_state_beyond_the_size_limit_travels_remnants(tmp_path, monkeypatch, columnar_bytes):
+def test_a_state_beyond_the_size_limit_travels_in_pieces(tmp_path, monkeypatch, columnar_bytes):
     monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", columnar_bytes)
     monkeypatch.setattr(ordered, "BLOCK_POINTS", 10)
     monkeypatch.setattr(operators, "STATES_BYTES_MAX", 200)
