@@ -59,8 +59,8 @@ class Workload(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """How long a sleeper is calculated to wait for answers in each connection."""
     handshakes_bytes: int = 0
     full_handshakes: FullHandshakes | None = None
-    work_s: float = 0.0
-    """How long a sleeper works on each of its own observations."""
+    work_s: float | dict[str, float] = 0.0
+    """How long a sleeper works on each of its own observations, as in `offload.work_s`."""
     window_min_s: float = 0.0
     """How long a sleeper must be measured, because its kept connection ends at random."""
     backoff_max_s: float = 0.0

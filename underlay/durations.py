@@ -58,7 +58,7 @@ _TEXT_TABLES = (
     "instead",
 )
 """In these tables the user chooses the keys, and text stays text."""
-_DURATION_TABLES = ("mtbf_h",)
+DURATION_TABLES = ("mtbf_h", "work_s")
 """In these tables every value has the unit of the table's name."""
 
 
@@ -107,7 +107,7 @@ def unit_of(key: str) -> str | None:
     ('ms', None, None)
     """
     *tables, name = key.split(".")
-    if tables and tables[-1] in _DURATION_TABLES:
+    if tables and tables[-1] in DURATION_TABLES:
         name = tables[-1]
     suffix = _KEY_UNIT.search(name)
     if suffix is None or _has_text_table(tables):

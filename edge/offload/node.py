@@ -9,7 +9,7 @@ from edge.dissemination import DisseminationNode, Placement
 from edge.events import Copied, Worked
 from edge.observation import Observed
 from edge.offload.protocol import Listening, Offload, OffloadConfig, Result, Taken, Task
-from edge.offload.queues import WORK, WorkQueue
+from edge.offload.queues import WORK, WorkQueue, work_time_s
 from edge.sleeping.cycle import DutyCycle
 from underlay.messages import Message, Protocol
 from underlay.node import Address, Context, Timer
@@ -31,7 +31,8 @@ class OffloadNode(DisseminationNode):
 
     def on_timer(self, ctx: Context, timer: Timer) -> None:
         if timer == WORK:
-            ctx.emit(Worked(str(self._dissemination.work.current.id), self._config.work_s))
+            observation = self._dissemination.work.current
+            ctx.emit(Worked(str(observation.id), work_time_s(self._config.work_s, observation.kind)))
         super().on_timer(ctx, timer)
 
     def in_memory(self) -> Iterator[Holding]:
@@ -63,7 +64,7 @@ class WorkingSleeper(DisseminationNode):
             self._cycle.on_timer(ctx, timer)
             return
         observation = self._work.done(self._context(ctx))
-        ctx.emit(Worked(str(observation.id), self._config.work_s))
+        ctx.emit(Worked(str(observation.id), work_time_s(self._config.work_s, observation.kind)))
         if self._config.routes[ctx.device].result_to == ctx.device:
             self._context(ctx).finish(observation.id)
         else:

@@ -3,11 +3,14 @@
 An observation travels to its worker as a `Task`, and a `Result` goes on to the device that finishes it. Each
 step is one message over TCP, which its sender keeps until it is `Taken`. A broken connection therefore loses
 nothing, although the worker may then process an observation twice. A crash loses what the device had taken.
+
+A NAT lets no connection in. A receiver behind one therefore opens the connection itself, and keeps it alive.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from functools import partial
 from typing import NamedTuple
 
 import msgspec
@@ -34,12 +37,14 @@ class OffloadConfig(msgspec.Struct, frozen=True, kw_only=True):
 
     routes: Mapping[str, WorkRoute]
     """By sensor, the routes that begin, end or are served on this device."""
-    work_s: float
+    work_s: float | Mapping[str, float]
     result_bytes: int
     queue_bytes: int
     """The capacity for each peer."""
     work_queue_bytes: int
     sleepers: frozenset[str]
+    keepalives_s: Mapping[str, float]
+    """For each peer whose messages a NAT may keep out, the silence after which this device calls it."""
 
     def result_of(self, observation: Observation) -> Observation:
         """A result has the id of its observation, so that the trace can follow it."""
@@ -60,7 +65,7 @@ class Taken(Message, frozen=True, array_like=True, tag=3):
 
 
 class Listening(Message, frozen=True, array_like=True, tag=4):
-    """Opens a connection to a worker, whose results may otherwise have no way in through a NAT."""
+    """Opens a connection through a NAT, keeps it open, and reveals that the peer has lost it."""
 
     transport = "stream"
 
@@ -74,7 +79,9 @@ class Offload(Dissemination):
         self.work = WorkQueue(config.work_s, config.work_queue_bytes)
         self._outboxes: dict[str, Outbox] = {}
         self._awaited: set[ObservationId] = set()
-        """The results for which a sleeper stays awake."""
+        """The results of its own observations that the worker still owes. A sleeper stays awake for them."""
+        self._senders: set[str] = set()
+        """The peers that may send at any time, and not only in answer to this device."""
 
     def waiting(self) -> Iterator[str]:
         """The ids of all that is in a queue."""
@@ -83,15 +90,13 @@ class Offload(Dissemination):
             yield from outbox.queue.ids()
 
     def on_start(self, ctx: DeviceContext) -> None:
-        self._listens_to = sorted(
-            {
-                worker
-                for sensor, (worker, result_to) in self._config.routes.items()
-                if result_to == ctx.device and ctx.device not in (sensor, worker) and worker != sensor
-            }
-        )
-        for worker in self._listens_to:
-            ctx.send(worker, Listening())
+        for sensor, (worker, result_to) in self._config.routes.items():
+            if worker == ctx.device:
+                self._senders.add(sensor)
+            if result_to == ctx.device != sensor:
+                self._senders.add(worker)
+        for peer in self._config.keepalives_s:
+            self._call(ctx, peer)
 
     def on_observation(self, ctx: DeviceContext, observation: Observation) -> None:
         worker, result_to = self._config.routes[ctx.device]
@@ -108,9 +113,10 @@ class Offload(Dissemination):
         elif isinstance(message, Taken):
             self._outbox(sender).on_acknowledged(ctx, message.id)
             route = self._config.routes.get(message.id.device)
-            if ctx.sleeps and route and route.result_to == ctx.device:
+            if route and message.id.device == route.result_to == ctx.device:
                 self._awaited.add(message.id)
         self._outbox(sender).resume(ctx)
+        self._restart_keepalive(ctx, sender)
         self._declare_backlog(ctx)
 
     def on_timer(self, ctx: DeviceContext, timer: Timer) -> None:
@@ -121,39 +127,66 @@ class Offload(Dissemination):
             return
         assert isinstance(timer, tuple)
         _, peer = timer
-        if peer in self._listens_to:
-            ctx.send(peer, Listening())
-        self._outbox(peer).resume(ctx)
+        self._call(ctx, peer)
 
     def on_peer_down(self, ctx: DeviceContext, peer: str) -> None:
         outbox = self._outbox(peer)
         outbox.on_broken()
         # What is for a sleeper waits for its next message.
-        if peer in self._listens_to or (outbox.queue and peer not in self._config.sleepers):
-            ctx.set_timer(("reconnect", peer), RECONNECT_S)
+        if self._listens_to(ctx, peer) or (outbox.queue and peer not in self._config.sleepers):
+            ctx.set_timer(("call", peer), RECONNECT_S)
 
     def on_sleep(self, ctx: DeviceContext) -> None:
         self._awaited.clear()
+        for peer in self._config.keepalives_s:
+            self._restart_keepalive(ctx, peer)
         self._declare_backlog(ctx)
+
+    def _call(self, ctx: DeviceContext, peer: str) -> None:
+        """Open the connection to a peer, or keep it open."""
+        if self._listens_to(ctx, peer):
+            ctx.send(peer, Listening())
+        self._outbox(peer).resume(ctx)
+        self._restart_keepalive(ctx, peer)
+
+    def _listens_to(self, ctx: DeviceContext, peer: str) -> bool:
+        """Whether this device expects a message from the peer, which a NAT may keep out."""
+        if peer not in self._config.keepalives_s:
+            return False
+        if peer in self._senders:
+            return True
+        return bool(self._awaited) and peer == self._config.routes[ctx.device].worker
+
+    def _restart_keepalive(self, ctx: DeviceContext, peer: str) -> None:
+        if self._listens_to(ctx, peer):
+            ctx.set_timer(("call", peer), self._config.keepalives_s[peer])
+        elif peer in self._config.keepalives_s and not self._outbox(peer).queue:
+            ctx.cancel_timer(("call", peer))
 
     def _pass(self, ctx: DeviceContext, device: str, message: Carrier) -> None:
         if device == ctx.device:
             self._take(ctx, message)
         else:
-            self._outbox(device).add(ctx, message)
+            self._outbox(device).add(ctx, message.observation)
 
     def _take(self, ctx: DeviceContext, message: Carrier) -> None:
         if isinstance(message, Task):
             self.work.add(ctx, message.observation)
         else:
             # Results come in order, so a crash of the worker has lost any earlier one.
-            self._awaited = {later for later in self._awaited if later > message.observation.id}
+            if message.observation.id.device == ctx.device:
+                self._awaited = {later for later in self._awaited if later > message.observation.id}
             ctx.finish(message.observation.id)
 
     def _outbox(self, peer: str) -> Outbox:
         if peer not in self._outboxes:
-            self._outboxes[peer] = Outbox(peer, self._config.queue_bytes)
+            self._outboxes[peer] = Outbox(peer, self._config.queue_bytes, partial(self._message_for, peer))
         return self._outboxes[peer]
+
+    def _message_for(self, peer: str, observation: Observation) -> Carrier:
+        """Only a task goes to the observation's worker."""
+        is_task = peer == self._config.routes[observation.id.device].worker
+        return Task(observation) if is_task else Result(observation)
 
     def _declare_backlog(self, ctx: DeviceContext) -> None:
         """An observation whose result comes back counts as two steps, so that each answer is progress."""

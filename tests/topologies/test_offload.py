@@ -1,10 +1,15 @@
 """The architecture `offload` against arithmetic and queueing theory, on both fabrics."""
 
+import ast
 import statistics
+import sys
+from importlib import import_module
+from pathlib import Path
 
 import pytest
 
 import birdhouse
+import edge.offload
 from topologies.spec.reader import parse_spec
 
 CABLE = {"profile": "ethernet-100m", "delay_ms": 2, "jitter_ms": 0}
@@ -166,6 +171,136 @@ def test_a_result_finds_its_way_in_through_a_nat(run):
     assert result.summary.row["scheduled_ratio"] == 1
 
 
+def home(uplink=(), **keys):
+    """A probe and a valve behind a router whose NAT forgets a connection after five minutes."""
+    nat = {"nat": True, "nat_tcp_timeout_s": 300}
+    return {
+        "duration_s": "4h",
+        "deadline_s": 10,
+        "network": {"shape": "custom", "hub": "hub", "relays": 0},
+        "link": [
+            *({"between": [device, "hub"], **CABLE} for device in ("probe", "valve")),
+            {"between": ["hub", "sink"], **CABLE, **nat, **dict(uplink)},
+        ],
+        "sensor": [{"kind": "leak", "devices": "probe", "period_s": "30m"}],
+    } | keys
+
+
+@pytest.mark.parametrize("timeout_s", [20, 300])
+@pytest.mark.parametrize(
+    ("sensor", "options"),
+    [
+        ("probe", {"result_to": "valve"}),
+        ("probe", {"work_s": 400}),
+        ("sink", {"at": "valve"}),
+        ("sink", {"at": "sensor", "result_to": "valve"}),
+    ],
+    ids=["actuator", "own result after long work", "worker", "actuator of a sensor that works"],
+)
+def test_a_receiver_behind_a_nat_is_reached_after_a_long_silence(run, sensor, options, timeout_s):
+    site = home({"nat_tcp_timeout_s": timeout_s}, deadline_s=410)
+    if sensor == "sink":
+        site["link"].append({"between": ["station", "sink"], **CABLE})
+        site["sensor"][0]["devices"] = "station"
+    result = run(site, **options)
+    assert result.summary.row["scheduled_ratio"] == 1
+    assert not events(result, "nat-dropped")
+
+
+@pytest.mark.parametrize("period_s", [10, 100])
+@pytest.mark.parametrize("result_to", ["valve", "sensor"])
+@pytest.mark.parametrize(
+    "fault",
+    [
+        {"kind": "crash", "device": "sink", "for_s": 1},
+        {"kind": "crash", "device": "sink", "for_s": 30},
+        {"kind": "crash", "device": "valve", "for_s": 30},
+        {"kind": "link-down", "between": ["hub", "sink"], "for_s": 100},
+    ],
+    ids=str,
+)
+def test_results_pass_a_nat_again_after_a_fault(run, fault, result_to, period_s):
+    """Recovery takes at most one keep-alive of 60 s and one timeout of 30 s."""
+    sensor = [{"kind": "leak", "devices": "probe", "period_s": period_s}]
+    site = home(duration_s=1000, sensor=sensor, fault=[fault | {"at_s": 300}])
+    result = run(site, result_to=result_to, work_s=2)
+    made_s = {record["id"]: record["t"] for record in events(result, "generated")}
+    finished_s = {record["id"]: record["t"] for record in events(result, "finished")}
+    later = [name for name, t_s in made_s.items() if 300 + fault["for_s"] + 92 < t_s < 990]
+    assert later
+    assert all(finished_s[name] - made_s[name] < 3 for name in later)
+
+
+def test_results_pass_the_nat_of_a_fallback(run):
+    site = home(duration_s=2000, sensor=[{"kind": "leak", "devices": "probe", "period_s": 100}])
+    *inside, uplink = site["link"]
+    site["network"]["relays"] = ["modem"]
+    site["link"] = [
+        *inside,
+        {"between": ["hub", "sink"], **CABLE},
+        {"between": ["hub", "modem"], **CABLE},
+        uplink | {"between": ["modem", "sink"]},
+    ]
+    site["fault"] = [{"kind": "link-down", "between": ["hub", "sink"], "at_s": 300}]
+    assert run(site, result_to="valve", keys={"deadline_s": 120}).summary.row["scheduled_ratio"] == 1
+
+
+def test_only_a_receiver_that_needs_keepalives_pays_for_them(run):
+    def sent_bytes(site, **options):
+        row = run(site, **options).summary.row
+        return row["air_bytes_per_delivered"] * row["scheduled"]
+
+    plain = home()
+    plain["link"][-1] = {"between": ["hub", "sink"], **CABLE}
+    assert sent_bytes(home(), at="hub", result_to="valve") == sent_bytes(plain, at="hub", result_to="valve")
+    assert sent_bytes(home()) == sent_bytes(plain)
+    # Each minute, a segment and its ACK cross two links. Each has at least 52 bytes of IP and TCP.
+    extra_bytes = sent_bytes(home(), result_to="valve") - sent_bytes(plain, result_to="valve")
+    assert 52 < extra_bytes / (4 * 60 * 2 * 2) < 100
+
+
+TWO_KINDS = {"sensor": [{"kind": "frame", "period_s": 2}, {"kind": "level", "period_s": 0.5}]}
+
+
+@pytest.mark.parametrize("at", ["router", "sensor"])
+def test_each_kind_takes_its_own_time(run, at):
+    result = run(keys=TWO_KINDS, at=at, work_s={"frame": "400ms"})
+    kinds = {record["id"]: record["kind"] for record in events(result, "generated")}
+    times_s = {(kinds[record["id"]], record["work_s"]) for record in events(result, "worked")}
+    assert times_s == {("frame", 0.4), ("level", 0)}
+    assert result.summary.row["scheduled_ratio"] == 1
+
+
+@pytest.mark.parametrize(("work_s", "kinds"), [(0.4, "level and frame"), ({"frame": 1.5}, "frame")], ids=str)
+def test_an_overloaded_worker_names_the_kinds_that_take_its_time(run, work_s, kinds):
+    result = run(keys=TWO_KINDS | {"deadline_s": 2}, at="router", work_s=work_s)
+    assert f"the worker on router was overloaded with {kinds} data" in main_reason(result).text
+
+
+def test_a_sleeper_pays_only_for_the_kinds_that_take_time(run):
+    keys = {"sensor": [{"kind": "frame", "period_s": 300}, {"kind": "level", "period_s": 100}]}
+    before, after = (
+        run(SLEEPER, keys=keys, at="sensor", work_s=work_s).summary.energy.by_device["cam1"]
+        for work_s in (0, {"frame": 6})
+    )
+    assert after.mean_w - before.mean_w == pytest.approx(3.7 * 0.050 * 6 / 300, rel=0.01)
+
+
+@pytest.mark.parametrize("name", ["protocol.py", "queues.py"])
+def test_the_protocol_imports_only_what_birdhouse_exports(name):
+    tree = ast.parse(Path(edge.offload.__file__).with_name(name).read_bytes())
+    for statement in ast.walk(tree):
+        if isinstance(statement, ast.Import):
+            assert {alias.name for alias in statement.names} <= {"msgspec"}
+        elif isinstance(statement, ast.ImportFrom):
+            is_standard = statement.module.partition(".")[0] in sys.stdlib_module_names
+            if not is_standard and not statement.module.startswith("edge.offload"):
+                for alias in statement.names:
+                    assert getattr(birdhouse, alias.name) is getattr(
+                        import_module(statement.module), alias.name
+                    )
+
+
 @pytest.mark.parametrize("kind", ["frame", "motion"])
 def test_a_sleeper_pays_for_its_own_work_and_leaves_its_radio_off(run, kind):
     keys = {"sensor": [{"kind": kind, "period_s": 300}]}
@@ -265,6 +400,7 @@ def test_only_the_links_up_to_the_worker_must_carry_the_observations(run):
     ("site", "options", "message"),
     [
         (SITE, {"at": "ruoter"}, r"offload\.at.*router.*\"sensor\""),
+        (SITE, {"work_s": {"fram": 1}}, r"offload\.work_s\.fram.*frame"),
         (SITE, {"result_to": "source"}, r"offload\.result_to.*\"sensor\""),
         (SITE | {"storage": {"kind": "paxos"}}, {"at": "store1"}, "runs only the store"),
         (SITE | {"device": [{"devices": "cam2", "sleep": True}]}, {"at": "cam2"}, "cam2 cannot sleep"),

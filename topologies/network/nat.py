@@ -9,6 +9,7 @@ A Wi-Fi cell has one NAT for all its stations, so a packet between two devices b
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import cache
 from itertools import pairwise
 from math import inf
 from typing import NamedTuple
@@ -106,6 +107,8 @@ class Barriers:
     def __init__(self, network: Network) -> None:
         self._inwards = {(nat.outside, nat.inside): nat for nat in _on_first_media(network)}
         self._router = Router(network) if network.nats else None
+        self._nats = network.nats
+        self._hops_from = cache(lambda device: hops_from(network.edges(), device, network.leaves))
 
     def filters(self, a: str, b: str) -> bool:
         """Whether there is a NAT between two neighbours, in either direction."""
@@ -119,3 +122,19 @@ class Barriers:
             if nat is not None and nat.applies_to(client, server):
                 return nat
         return None
+
+    def on_any_route(self, client: str, server: str) -> Iterator[Nat]:
+        """The NAT `between` them, and those that a failover or a move may put there.
+
+        Such a NAT has the client nearer to its outside, and the server at least as near to its inside.
+        """
+        if not self._nats or client == server:
+            return
+        if usual := self.between(client, server):
+            yield usual
+        from_client, from_server = self._hops_from(client), self._hops_from(server)
+        for nat in self._nats:
+            is_outside = from_client.get(nat.outside, inf) < from_client.get(nat.inside, inf)
+            is_inside = from_server.get(nat.inside, inf) <= from_server.get(nat.outside, -inf)
+            if is_outside and is_inside and nat.applies_to(client, server):
+                yield nat

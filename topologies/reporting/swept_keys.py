@@ -11,6 +11,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from topologies.reporting.swept_values import are_numbers, value_text
+from underlay.durations import DURATION_TABLES
 
 _FAULT_TABLES = ("fault", "random_fault", "cascade")
 _LOAD_TABLES = ("sensor", "traffic", "client", "viewer")
@@ -55,9 +56,10 @@ def key_words(key: str) -> str:
     ('radio delay', 'MTBF', 'fault duration in table 1')
     """
     stem, _ = _split_unit(key)
+    count = 3 if _is_in_duration_table(key) else 2
     parts = _parts(stem)
     # In `variant.fog.options.work_s`, the name of the variant says more than "options".
-    names = [part for part in parts if not part.isdigit() and part != "options"][-2:]
+    names = [part for part in parts if not part.isdigit() and part != "options"][-count:]
     words = " ".join(_WORDS.get(name, name) for name in names).strip() or names[-1]
     indices = [part for part in parts if part.isdigit() and part != "0"]
     if indices:
@@ -83,7 +85,7 @@ def value_words(key: str, value: Any) -> str:
     if isinstance(value, bool):
         return "on" if value else "off"
     if isinstance(value, Mapping):
-        entries = [f"{key_words(name)} {value_words(name, item)}" for name, item in value.items()]
+        entries = [f"{key_words(name)} {value_words(f'{key}.{name}', item)}" for name, item in value.items()]
         return f"({', '.join(entries)})"
     if isinstance(value, list | tuple):
         is_nested = any(isinstance(item, list | tuple) for item in value)
@@ -116,7 +118,19 @@ def _setting_words(key: str, value: Any) -> str:
     return f"{key_words(key)} {text}"
 
 
+def _is_in_duration_table(key: str) -> bool:
+    *tables, _ = key.split(".")
+    return bool(tables) and tables[-1] in DURATION_TABLES
+
+
 def _split_unit(key: str) -> tuple[str, str]:
+    """
+    >>> _split_unit("offload.work_s"), _split_unit("offload.work_s.picture")
+    (('offload.work', 's'), ('offload.picture.work', 's'))
+    """
+    if _is_in_duration_table(key):
+        *tables, table, entry = key.split(".")
+        key = ".".join((*tables, entry, table))
     for ending, unit in _UNITS.items():
         if key.endswith(f"_{ending}"):
             return key.removesuffix(f"_{ending}"), unit

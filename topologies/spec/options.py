@@ -78,6 +78,7 @@ class UnconfirmedOptions(Options, frozen=True):
 
 OFFLOAD = "offload"
 SENSOR = "sensor"
+_WorkTime = Annotated[float, msgspec.Meta(ge=0, le=86_400)]
 
 
 @architecture(OFFLOAD, "TCP to a worker, whose result finishes the observation")
@@ -86,8 +87,8 @@ class OffloadOptions(Options, frozen=True):
 
     at: str = "sink"
     """The worker: a device, `sensor` for each sensor itself, or a role, of which the nearest device works."""
-    work_s: Annotated[float, msgspec.Meta(ge=0, le=86_400)] = 0.0
-    """The time for one observation. A worker serves them one at a time, in order of arrival."""
+    work_s: _WorkTime | dict[str, _WorkTime] = 0.0
+    """The time for one observation, or a table of times by kind. A kind that it omits takes no time."""
     result_bytes: Annotated[int, msgspec.Meta(ge=1, le=PAYLOAD_BYTES_MAX)] = 100
     """The payload of a result. The default is an assumption."""
     result_to: str = SENSOR

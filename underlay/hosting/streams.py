@@ -273,6 +273,11 @@ class Streams:
         try:
             await connect(bound_socket(self._ip, 0), where, protocol)
         except (OSError, asyncio.CancelledError):
+            # A connection that the peer has opened meanwhile takes over. A NAT allows only that one.
+            if self._live.get(peer) is connection:
+                for other in self._all:
+                    if other.peer == peer and other is not connection and not other.datagrams:
+                        self._live[peer] = other
             self.ended(connection)
 
 

@@ -220,10 +220,17 @@ class Streams:
             server.send_syn_ack()
 
     def remove(self, stream: Stream) -> None:
-        """Remove a closed stream, so that the next send opens a new one."""
+        """Remove a closed stream, so that the next send opens a new one.
+
+        If it never connected, one that the peer has opened meanwhile takes over. A NAT allows only that one.
+        """
         self.ends.pop(stream, None)
         if self._to.get(stream.peer) is stream:
             del self._to[stream.peer]
+            if not stream.has_opened:
+                for end in self.ends:
+                    if end.peer == stream.peer and end.ours and end.state == OPEN and not end.replaced:
+                        self._to[stream.peer] = end
 
     def close_stale(self, stream: Stream) -> None:
         """On a peer's hello, close the streams to its earlier incarnations."""
@@ -254,6 +261,7 @@ class Stream:
         "events",
         "flow",
         "handshake",
+        "has_opened",
         "here",
         "ours",
         "owner",
@@ -281,6 +289,7 @@ class Stream:
         self.there = listeners.machines[device_of(peer)]
         self._on_link = listeners.is_on_link(owner.address, self.there.name)
         self.state = state
+        self.has_opened = False
         self.accepted = state == ACCEPTING
         self.replaced = False
         """The peer has opened a newer stream, so closing this one does not mean that the peer is down."""
@@ -465,6 +474,7 @@ class Stream:
 
     def _open(self) -> None:
         self.state = OPEN
+        self.has_opened = True
         self.sender.rtt.sample(self.events.now - self._opened_s, self.events.now)
 
     def send_rst(self) -> None:

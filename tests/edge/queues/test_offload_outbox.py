@@ -15,9 +15,9 @@ def sent(ctx):
 @pytest.mark.parametrize("breaks", [0, 1, 3])
 def test_each_connection_has_the_whole_window(breaks):
     """The fourth picture of 300 kB fills it."""
-    ctx, outbox = ScriptedContext(), Outbox("worker", capacity_bytes=4_000_000)
+    ctx, outbox = ScriptedContext(), Outbox("worker", capacity_bytes=4_000_000, wrap=Task)
     for n in range(6):
-        outbox.add(ctx, Task(Observation(ObservationId("cam1", n), "photograph", n, n, bytes(300_000))))
+        outbox.add(ctx, Observation(ObservationId("cam1", n), "photograph", n, n, bytes(300_000)))
     assert sent(ctx) == [0, 1, 2, 3]
     for _ in range(breaks):
         outbox.on_broken()

@@ -154,12 +154,18 @@ class Finding(NamedTuple):
     """For an outdated route: whether routes never change in this run."""
     rerouted_by: tuple[Outage, ...] = ()
     """For a cause on a detour: the outages that made the detour necessary."""
+    kinds: tuple[str, ...] = ()
+    """For an overloaded worker: the kinds of observation that take its time."""
 
     @property
     def wording(self) -> Wording:
         if self.fixed_routes:
             return _WITH_FIXED_ROUTES[self.cause]
-        return CAUSES[self.cause]
+        wording = CAUSES[self.cause]
+        if self.kinds:
+            data = f"{' and '.join(self.kinds)} data"
+            return Wording(f"{wording.text} with {data}", f"{wording.brief}, with {data}")
+        return wording
 
     def followed_by(self, loss: Finding) -> Finding:
         return self._replace(afterwards=loss._replace(behind=None))

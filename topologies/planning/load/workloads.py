@@ -75,7 +75,7 @@ def workloads(experiment: Experiment) -> dict[str, Workload]:
             )
             for sensor, sent in zip(sensors, as_sent[device], strict=True)
         )
-        work_s = 0.0
+        work_s: float | dict[str, float] = 0.0
         if isinstance(options := experiment.options, OffloadOptions):
             work_s = options.work_s if worker == device else 0.0
             path = router.path(worker, result_to) or ()

@@ -21,6 +21,7 @@ from topologies.spec.options import QUEUE_OPTIONS
 from topologies.spec.reader import dotted
 from topologies.studies.fixes import nat, radios, structure
 from topologies.studies.fixes.changes import FACTOR, Change, keys_of, written
+from underlay.durations import DURATION_TABLES
 
 _MODEL_OPTIONS = ("fixed_header",)
 """Options that restore an earlier model. They change nothing in a real deployment, so they are not tried."""
@@ -149,6 +150,8 @@ def _values_for(field: inspect.Field, value: Any, deadline_s: float) -> list[Any
 
     A step by `FACTOR` can stop short of the cure: a batch of 6 becomes 2, but only 1 never waits.
     """
+    if isinstance(value, dict) and field.encode_name in DURATION_TABLES:
+        return [value | {name: time_s / FACTOR} for name, time_s in value.items() if time_s]
     values = other_values(field.type, field.encode_name, value, deadline_s)
     if isinstance(value, int | float) and value != field.default:
         if isinstance(field.default, int | float):

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterator
+from functools import cached_property
 from math import inf
 
+from edge.offload.queues import work_time_s
 from topologies.metrics.ledger.architectures.base import NOT_HANDED_OVER, Architecture, Wait
 from topologies.metrics.ledger.causes import DelayClaim, Finding, on_hop
 from topologies.metrics.ledger.flows import Case
@@ -39,17 +42,27 @@ class Offload(Architecture):
     def claims(self, wait: Wait) -> Iterator[DelayClaim]:
         case, route, until_s = wait
         worker, result_to = self.trace.schedule.work_routes[case.source]
-        work_s = self.options["work_s"]
+        work_s = work_time_s(self.options["work_s"], case.kind)
         taken_s, worked_s = self._taken_s(case), self.trace.worked_s.get(case.id, inf)
         at_worker_s = min(worked_s, until_s) - max(taken_s, case.made_s)
         # If the work alone would have missed the deadline, only a longer wait before it is the queue's fault.
         queued_ratio_min = _QUEUED_RATIO_MIN if work_s < self.trace.manifest.deadline_s else 1.0
         if worked_s - work_s - taken_s > queued_ratio_min * work_s:
-            yield DelayClaim(at_worker_s, Finding("worker", worker, keys=_WORKER_KEYS))
+            yield DelayClaim(at_worker_s, Finding("worker", worker, keys=_WORKER_KEYS, kinds=self._kinds))
         else:
             yield DelayClaim(at_worker_s, Finding("work", worker, keys=_WORKER_KEYS))
         if route.slowest_hop and result_to != worker:
             yield DelayClaim(route.round_trip_s, on_hop("slow-answers", route.slowest_hop))
+
+    @cached_property
+    def _kinds(self) -> tuple[str, ...]:
+        """The kinds that take the workers' time, the costliest first. Empty if the run has only one kind."""
+        totals_s = defaultdict[str, float](float)
+        for made in self.trace.made.values():
+            totals_s[made.kind] += work_time_s(self.options["work_s"], made.kind)
+        if len(totals_s) == 1:
+            return ()
+        return tuple(sorted(filter(totals_s.get, totals_s), key=lambda kind: -totals_s[kind]))
 
     def _taken_s(self, case: Case) -> float:
         """When the worker had the observation."""

@@ -14,6 +14,7 @@ from typing import Literal, NamedTuple
 
 import numpy as np
 
+from edge.offload.queues import work_time_s
 from topologies.metrics.power.projection.attribution import Floats
 from topologies.metrics.power.projection.connections import Connections, Flags
 from topologies.metrics.power.projection.retries import Retries
@@ -90,7 +91,7 @@ class Causes:
                 stops_s=made_s,
                 units=np.ones(len(made_s)),
                 expected=expected,
-                calculated=meter.one_observation(kind, self._workloads[device].work_s),
+                calculated=meter.one_observation(kind, work_time_s(self._workloads[device].work_s, kind)),
             )
             if connections:
                 # An observation needs a boot only if the device was asleep.
