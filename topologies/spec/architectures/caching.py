@@ -15,11 +15,13 @@ STOCK_OPTIONS = {
     "max_retransmit": 4,
     "stale_on_error": False,  # RFC 7252 §5.6
     "renewal": "rfc7641",  # RFC 7641 §3.3.1
-    "confirm_interval_s": 0,  # RFC 7641 §4.5.1 allows NSTART outstanding notifications, of any type
+    # As in aiocoap, every notification is confirmable. RFC 7641 §4.5.1 also allows one non-confirmable
+    # notification per round trip, and libcoap's library sends non-confirmable ones by default.
+    "confirm_interval_s": 0,
 }
 VARIANTS: Variants = {
     "caching-relays": ("CoAP, with caches on relays and hub only", {"caches": "relays"}),
-    STOCK: ("CoAP with the RFCs' defaults, one exchange at a time", STOCK_OPTIONS),
+    STOCK: ("CoAP with aiocoap's defaults, one exchange at a time", STOCK_OPTIONS),
 }
 
 
