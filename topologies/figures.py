@@ -366,8 +366,9 @@ class Cost(Section, title="Cost"):
     """The batteries that their solar panels keep from ever running empty."""
     awake_ratio = Figure("energy.awake_ratio", RATIO, "less", "time awake", when="energy.wakeups")
     """The mean share of its time for which a birdhouse is awake."""
-    mb_per_month = Figure("energy.mb_per_month", MEGABYTES, "less", "monthly data per birdhouse")
-    """The IP bytes that a birdhouse with a route sends and receives by radio in 30 days, on average."""
+    mb_per_month = Figure("energy.mb_per_month", MEGABYTES, "less", "monthly data per SIM or birdhouse")
+    """The IP bytes that a device with a SIM sends and receives over cellular and satellite links in 30 days,
+    on average. If no device has a SIM, those of a birdhouse with a route, by radio."""
 
 
 class Storage(Section, title="Storage tier"):

@@ -33,7 +33,7 @@ from topologies.reporting.answer.clients import only_clients
 from topologies.reporting.answer.decision import decide, deciding_criteria
 from topologies.reporting.answer.programs import is_own, main_criteria, own_figures
 from topologies.reporting.answer.viewers import FRESH, SOURCE_LOAD
-from topologies.reporting.power import is_about_batteries, shows_monthly_data
+from topologies.reporting.power import is_about_batteries, is_about_months, monthly_data_label
 from topologies.reporting.rows import PARTIAL, estimate_range
 
 KINDS_MAX = 4
@@ -235,9 +235,9 @@ def _batteries(contenders: Sequence[Contender], summaries: Sequence[Summary]) ->
     power_is_stated = any(run.facts.power_is_stated for contender in contenders for run in contender.runs)
     if is_about_batteries(summaries, power_is_stated=power_is_stated):
         yield from _entry("shortest battery life", contenders, compared(Cost.lifetime_s), priority=1)
-    if shows_monthly_data(summaries):
-        yield from _entry(Cost.mb_per_month.label, contenders, compared(Cost.mb_per_month), priority=2)
-    elif power_is_stated:
+    if label := monthly_data_label(summaries):
+        yield from _entry(label, contenders, compared(Cost.mb_per_month), priority=2)
+    if power_is_stated and not is_about_months(summaries):
         yield from _entry(Cost.battery_energy_mean_j.label, contenders, figures.ENERGY, priority=6)
 
 

@@ -8,6 +8,7 @@ from math import isclose
 from statistics import fmean
 from typing import NamedTuple
 
+from topologies.figures import Cost
 from topologies.formats import SECONDS_MAX, SUSTAINED_S, battery_life, percent, seconds, watts
 from topologies.metrics.power.energy import NodeEnergy
 from topologies.metrics.summary import Summary
@@ -225,7 +226,15 @@ def is_about_batteries(summaries: Sequence[Summary], *, power_is_stated: bool) -
     return False
 
 
-def shows_monthly_data(summaries: Sequence[Summary]) -> bool:
-    """Whether the monthly data is a key figure. Unlike battery life, it does not depend on the board."""
+def is_about_months(summaries: Sequence[Summary]) -> bool:
+    """Whether the runs stand for a lasting deployment, because they are long or about batteries."""
     is_long = any(run.run.duration_s > SECONDS_MAX for run in summaries)
     return is_long or is_about_batteries(summaries, power_is_stated=False)
+
+
+def monthly_data_label(summaries: Sequence[Summary]) -> str | None:
+    """The label of the monthly data as a key figure. None if it is none, as when nobody pays for data."""
+    have_sims = [bool(run.energy.sims) for run in summaries]
+    if not (any(have_sims) and is_about_months(summaries)):
+        return None
+    return "monthly data per SIM" if all(have_sims) else Cost.mb_per_month.label

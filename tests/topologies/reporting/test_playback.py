@@ -307,11 +307,6 @@ def test_names_stay_text(page):
     assert "<b>herbs" not in page.read_text()
 
 
-def test_the_report_says_how_traffic_and_monthly_data_differ(page):
-    assert "“Traffic” means the bytes on air per delivery, of all devices." in page.read_text()
-    assert "Monthly data is what one birdhouse sends and receives" in page.read_text()
-
-
 PANES = "[...document.querySelectorAll('.pane')].map((pane) => ({ ...pane.dataset, text: pane.innerText }))"
 SLIDER = "document.querySelector('#playback input')"
 

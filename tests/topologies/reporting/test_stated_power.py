@@ -30,7 +30,7 @@ def mentions_batteries(result):
 def test_a_fridge_has_no_battery_on_the_screen_or_in_the_headline_but_in_the_files(tmp_path):
     result = simulate(KITCHEN, tmp_path / "a")
     assert not mentions_batteries(result)
-    assert "monthly data per birdhouse" in screen_of(result)
+    assert "monthly data" not in screen_of(result)  # It has no SIM.
     reporting.write([result.folder], tmp_path / "report.html")
     page = (tmp_path / "report.html").read_text(encoding="utf-8")
     assert "battery" not in re.findall(r"<h1>.*?</h1>", page, re.DOTALL)[0]

@@ -31,6 +31,7 @@ WAKEUP_FACTORS = (0.25, 3.5)
 They are the extremes of the table in docs/design/validation.md#charge-of-a-wake-up, rounded outwards.
 """
 _BOARD_PARTS = ("awake", "asleep", "boot", "sensing")
+_ROLES_INWARDS = ("birdhouse", "relay", "hub", "sink", "storage")
 
 
 class NodeEnergy(msgspec.Struct, frozen=True):
@@ -111,12 +112,14 @@ class EnergyUse(msgspec.Struct, frozen=True):
     """
     by_device: dict[str, NodeEnergy]
     mb_per_month: float | None = None
-    """The mean over the birdhouses that have a route."""
+    """The mean over `sims`, or else over the birdhouses that have a route."""
     awake_ratio: float | None = None
     """The mean over all birdhouses."""
     battery_mean_ma: float | None = None
     wakeups: int = 0
     sustained: int = 0
+    sims: tuple[str, ...] = ()
+    """The devices that pay for a cellular or satellite link, except birdhouses without a route."""
 
 
 def energy_use(trace: TraceData) -> EnergyUse:
@@ -141,9 +144,12 @@ def energy_use(trace: TraceData) -> EnergyUse:
     birdhouses = [by_device[name] for name in manifest.birdhouses if name in by_device]
     silent = {(a, b) for a, b, periods in trace.schedule.contacts if not periods}
     routed = [name for name in routed_birdhouses(manifest, silent) if name in by_device]
+    unrouted = set(manifest.birdhouses).difference(routed)
+    sims = tuple(name for name in _devices_with_sim(trace) if name not in unrouted)
+    averaged = sims or routed
     mb_per_month = None
-    if all(usage.shows_traffic for usage in map(usages.get, routed) if usage):
-        mb_per_month = _mean([by_device[name] for name in routed], lambda node: node.mb_per_month)
+    if all(usage.shows_traffic for usage in map(usages.get, averaged) if usage):
+        mb_per_month = _mean([by_device[name] for name in averaged], lambda node: node.mb_per_month)
     battery_mean_ma = None
     if not any(node.unmetered for node in batteries):
         battery_mean_ma = _mean(batteries, lambda node: node.mean_ma)
@@ -157,6 +163,7 @@ def energy_use(trace: TraceData) -> EnergyUse:
         battery_mean_ma=battery_mean_ma,
         wakeups=sum(node.wakeups for node in by_device.values()),
         sustained=sum(node.sustained for node in batteries),
+        sims=sims,
     )
 
 
@@ -286,14 +293,37 @@ def _with_life(
     return replace(node, lifetime_s=round(empty_s, 3), full_life_s=round(empty_s, 3))
 
 
-def _ip_bytes(trace: TraceData, device: DeviceInfo, read: Read) -> float:
-    meter = trace.energy.meters[device.name]
+def _devices_with_sim(trace: TraceData) -> list[str]:
+    """The devices on cellular and satellite links, without those that stand for the operator's network.
+
+    That is the end whose role is nearer to the sink: the hub for a camera's link, and the sink for the hub's.
+    """
+    manifest = trace.manifest
+    ranks = {device.name: _ROLES_INWARDS.index(device.role) for device in manifest.devices}
+    billed = {name: set(_billed_media(trace, name)) for name in ranks if name in trace.energy.meters}
+    operators = set(manifest.sinks)
+    for link in manifest.links:
+        if ranks[link.a] != ranks[link.b]:
+            inner_end = max(link.a, link.b, key=ranks.__getitem__)
+            if link.name in billed.get(inner_end, ()):
+                operators.add(inner_end)
+    return [name for name, media in billed.items() if media and name not in operators]
+
+
+def _billed_media(trace: TraceData, device: str) -> list[str]:
+    """The device's cellular and satellite links."""
+    meter = trace.energy.meters[device]
     volumes = trace.energy.volumes
     billed = [medium for medium in meter.power.media_without_figures if volumes.is_satellite(medium)]
     for fitted in meter.power.radios:
         if fitted.is_cellular:
             billed += fitted.media
-    media = billed or meter.wireless_media
+    return billed
+
+
+def _ip_bytes(trace: TraceData, device: DeviceInfo, read: Read) -> float:
+    volumes = trace.energy.volumes
+    media = _billed_media(trace, device.name) or trace.energy.meters[device.name].wireless_media
     return sum(read(tally) for medium in media for tally in volumes.tallies(device.name, medium))
 
 

@@ -19,7 +19,7 @@ from topologies.reporting.grouping import (
     span,
     tier_kinds,
 )
-from topologies.reporting.power import is_about_batteries, shows_monthly_data
+from topologies.reporting.power import is_about_batteries, monthly_data_label
 from topologies.reporting.rows import Line, Spread
 
 
@@ -91,8 +91,8 @@ def _general_rows(rows: Sequence[Line], summaries: Sequence[Summary], *, power_i
         general += _pick(rows, Delivery.wrong_readings)
     if is_about_batteries(summaries, power_is_stated=power_is_stated):
         general += _pick(rows, Cost.lifetime_s)
-    if shows_monthly_data(summaries):
-        general += _pick(rows, Cost.mb_per_month)
+    if label := monthly_data_label(summaries):
+        general += [row._replace(label=label) for row in _pick(rows, Cost.mb_per_month)]
     return general
 
 

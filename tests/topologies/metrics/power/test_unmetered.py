@@ -162,4 +162,4 @@ def test_a_device_with_a_satellite_link_counts_only_that_one(tmp_path):
 
 def test_the_table_shows_the_monthly_data_of_a_site_on_mains_power(tmp_path):
     result = simulate(site({"devices": "buoy", "profile": "laptop"}), tmp_path / "a")
-    assert "monthly data per birdhouse" in screen_text(result)
+    assert "monthly data per SIM" in screen_text(result)
