@@ -20,6 +20,7 @@ from topologies.metrics.ledger.totals import Fates
 from topologies.planning.building import build_experiment
 from topologies.planning.experiment import Experiment
 from topologies.rules import runs as rules
+from topologies.schedule import RunSchedule
 from topologies.spec.inputs import with_files, written_name
 from topologies.spec.model import Spec
 from topologies.spec.network_copy import with_copy_found
@@ -115,9 +116,12 @@ def stored_experiment(spec: Spec, folder: Path, manifest: Manifest, *, trust: bo
     for place in dict.fromkeys((*spec_folders, Path(), folder)):
         try:
             with errors_in_file(folder / "spec.toml"):
-                return build_experiment(spec, manifest.architecture, place)
+                experiment = build_experiment(spec, manifest.architecture, place)
         except InputError as error:
             errors.append(error)
+            continue
+        schedule = RunSchedule.read(folder)
+        return replace(experiment, stored_work_routes=schedule.work_routes) if schedule else experiment
     errors[0].add_note("a repetition needs the files that the spec names; call it in the spec's folder")
     raise errors[0]
 

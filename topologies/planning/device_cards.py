@@ -225,7 +225,7 @@ class _FactReader:
         options = experiment.options
         if not isinstance(options, OffloadOptions):
             return
-        worker = experiment.work_routes[name].worker
+        worker, receiver = experiment.work_routes[name]
         text = "works for itself" if worker == name else f"served by {worker}"
         table = (
             f"variant.{experiment.name}.options" if experiment.name in experiment.spec.variant else "offload"
@@ -234,6 +234,8 @@ class _FactReader:
         is_chosen = worker != options.at and self._role_counts[options.at] > 1
         is_stated = not is_chosen and options.at != OffloadOptions().at
         yield _fact("worker", text, f"{table}.at", is_stated=is_stated, decides=is_chosen)
+        if receiver != options.result_to and self._role_counts[options.result_to] > 1:
+            yield DeviceFact("worker", f"results go to {receiver}", f"{table}.result_to", decides=True)
 
     def _frames(self, name: str, sensors: tuple[SensorConfig, ...]) -> Iterator[DeviceFact]:
         if name not in self._framed and len(sensors) > 1 and self._experiment.architecture in _PROTOCOLS:

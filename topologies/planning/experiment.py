@@ -106,6 +106,8 @@ class Experiment(msgspec.Struct, frozen=True, dict=True):
     """False in a study that decides by itself when the stated batteries are empty."""
     former_standby: str | None = None
     """Where a network that resumes from saved data had its standby broker."""
+    stored_work_routes: Mapping[str, tuple[str, str]] = {}
+    """The `work_routes` of a stored run that is simulated again. Its release may have chosen others."""
     stated_duration_s: float | None = None
     """The user's `duration_s`, if `spec` goes on beyond it for a job."""
     title: str = ""
@@ -131,8 +133,10 @@ class Experiment(msgspec.Struct, frozen=True, dict=True):
         """By source, where `offload` works and where its results go. Empty in other architectures."""
         if not isinstance(self.options, OffloadOptions):
             return {}
+        if self.stored_work_routes:
+            return {name: WorkRoute(*route) for name, route in self.stored_work_routes.items()}
         table = f"variant.{self.name}.options" if self.name in self.spec.variant else self.architecture
-        return work_routes_of(self.options, self.topology, self.sources, table)
+        return work_routes_of(self.options, self.spec, self.topology, self.sources, table)
 
     @cached_property
     def subscribers(self) -> tuple[str, ...]:

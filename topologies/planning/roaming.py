@@ -33,12 +33,7 @@ def with_roaming(plan: Plan, spec: Spec, topology: Topology) -> Plan:
     def add(device: str, name: str, make: Callable[[], Node]) -> None:
         devices[device] = merge_plans(devices[device], DevicePlan(nodes=(NodePlan(name, make, PORTS[name]),)))
 
-    def initial_margin_db(pair: tuple[str, str]) -> float:
-        station, access_point = pair
-        return cells.margin_db(station, access_point, 0.0)
-
-    # The pairs are sorted by rising margin, so the dict keeps each station's strongest access point.
-    stations = dict(sorted(cells.coverages, key=initial_margin_db))
+    stations = first_access_points(cells)
     switch_s = settings.switch_ms * 1e-3
     join_s = settings.join_ms * 1e-3
     for station, access_point in stations.items():
@@ -49,6 +44,12 @@ def with_roaming(plan: Plan, spec: Spec, topology: Topology) -> Plan:
         policy = Policy(settings.margin_db, settings.hold_s, settings.load_db, settings.lookahead_s)
         add(cells.controller, CONTROLLER, partial(Controller, cells, policy))
     return msgspec.structs.replace(plan, devices=devices, stations=stations)
+
+
+def first_access_points(cells: Cells) -> dict[str, str]:
+    """Each station's strongest access point at the start."""
+    # The pairs are sorted by rising margin, so the dict keeps the strongest.
+    return dict(sorted(cells.coverages, key=lambda pair: cells.margin_db(*pair, 0.0)))
 
 
 def cells_of(spec: Spec, topology: Topology) -> Cells | None:

@@ -43,6 +43,7 @@ _TREE_STEPS_PER_DEVICE = 3
 _SHARED_TREES_MAX = 8
 _NO_DEVICE = ""
 """The next hop at the destination, and the parent of a tree's root."""
+_ANY_DESTINATION = "*"
 _PROBE_BYTES = 100
 _LOSS_PENALTY_S = 1.0
 _TRANSIT_PENALTY_PS = 10**24
@@ -172,6 +173,27 @@ class Router:
         if self._steps[source] > max(SEARCH_STEPS_MIN, tree_steps):
             self._trees[source] = _SourceTree(self._into, source, self._leaves)
         return route
+
+    def nearest(self, destinations: Collection[str]) -> dict[str, frozenset[str]]:
+        """For each device with a route to any of `destinations`, those whose route costs least.
+
+        A spare uplink keeps its rank, so a device is nearer to the end of its first one.
+        """
+        # One search serves all destinations, from an added device that each of them reaches at no cost.
+        into = self._into | {_ANY_DESTINATION: [(0, name) for name in sorted(destinations)]}
+        leaves = self._leaves.difference(destinations)
+        search = _Search(into, _ANY_DESTINATION, leaves)
+        search.reach(None)
+        costs = {device: cost for device, (_, cost, _) in search.found.items()}
+        del costs[_ANY_DESTINATION]
+        nearest = {name: frozenset([name]) for name in destinations}
+        for device, cost in costs.items():  # in ascending order of cost
+            if device in leaves:
+                continue
+            for weight, sender in into[device]:
+                if costs[sender] == cost + weight:
+                    nearest[sender] = nearest[device].union(nearest.get(sender, ()))
+        return nearest
 
     def next_hop(self, source: str, destination: str) -> str | None:
         """The neighbour of `source` on the shortest path to `destination`; None without a path."""

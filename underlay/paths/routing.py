@@ -117,6 +117,19 @@ class Routing:
         unused_backwards = [(b, a) for a, b in unused]
         return [*self._failed, *unused, *unused_backwards]
 
+    def skip_to_next_contact(self, end_s: float) -> bool:
+        """Advance until a pair comes into range, and return whether one does by `end_s`.
+
+        This is for planning, in place of `start`.
+        """
+        while self._in_range and self._ranges.next_second <= end_s:
+            in_range, counts = self._ranges.changes(self._ranges.next_second)
+            self._in_range |= in_range
+            self.moving |= counts
+            if any(in_range.values()):
+                return True
+        return False
+
     def start(self, run: RoutedRun) -> None:
         """Call at time 0, with the first routes installed."""
         self._run = run
