@@ -75,6 +75,15 @@ def test_a_publisher_notices_a_silent_broker_without_pings_and_keeps_the_later_r
     assert summary.ledger.fates.late >= 7
 
 
+def test_a_reading_lost_long_after_a_restart_names_the_crash_and_the_keepalive(tmp_path):
+    spec = site("wifi-good", 600, fault=[{"kind": "crash", "device": "hub", "at_s": 3600, "for_s": 30}])
+    (reason,) = run(spec, 0, tmp_path).ledger.reasons
+    assert (reason.count, reason.cause) == (1, "stale-connection")
+    assert reason.text.startswith("the hub was down")
+    assert "star.keepalive_s" in reason.text
+    assert run(spec | {"star": {"keepalive_s": 60}}, 0, tmp_path / "paho").row["scheduled_ratio"] == 1
+
+
 def test_tcp_outlasts_short_cuts_as_under_a_stock_client(tmp_path):
     cuts = [{"kind": "link-down", "devices": "cam1", "at_s": 130 * n, "for_s": 30} for n in range(1, 9)]
     row = run(site("wifi-good", 60, readings=20, fault=cuts), 0, tmp_path).row

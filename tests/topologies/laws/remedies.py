@@ -188,7 +188,8 @@ REMEDIES = {
     **dict.fromkeys(("queue-full", "evicted"), _large_queues),
     "broker-queue": _spec(star={"broker_queue_bytes": PLENTY, "broker_queue_messages": 10**6}),
     **dict.fromkeys(
-        ("no-session", "connection-lost"), _spec(star={"qos": 1, "persistent": True, "durable_broker": True})
+        ("no-session", "connection-lost", "stale-connection"),
+        _spec(star={"qos": 1, "persistent": True, "durable_broker": True}),
     ),
     "paced": _spec(gossip={"load_ratio": 1}),
     **dict.fromkeys(("dead-letter", "dropped-oldest"), _no_routes),

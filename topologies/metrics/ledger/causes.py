@@ -87,6 +87,10 @@ CAUSES: dict[str, Wording] = {
     "connection-lost": Wording(
         "the connection of {} broke, and nothing sent the data again", "broken connection"
     ),
+    "stale-connection": Wording(
+        "{} sent into a dead connection before the next ping was due (star.keepalive_s)",
+        "dead connection, long star.keepalive_s",
+    ),
     "asleep": Wording("the radio of {} was asleep", "sleeping receiver"),
     "paced": Wording("{} had more to broadcast than its share of the channel", "broadcast rate limit"),
     "not-sent-on": Wording(

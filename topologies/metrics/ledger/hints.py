@@ -10,7 +10,7 @@ _LOSS = "air", "collisions", "busy-channel", "hidden-terminals"
 _CAUSES_OF_KEYS: dict[str, tuple[str, ...]] = {
     "star.in_flight_max": ("window",),
     "star.connect_timeout_s": ("no-connection", "degrade"),
-    "star.keepalive_s": ("no-connection",),
+    "star.keepalive_s": ("no-connection", "stale-connection"),
     "star.queue_messages": ("queue-full",),
     "star.broker_queue_bytes": ("broker-queue",),
     "star.broker_queue_messages": ("broker-queue",),
@@ -19,7 +19,7 @@ _CAUSES_OF_KEYS: dict[str, tuple[str, ...]] = {
     "star.durable_broker": ("memory", "no-session"),
     "star.persistent": ("no-session",),
     "star.session_expiry_s": ("no-session",),
-    "star.qos": ("connection-lost", "no-session"),
+    "star.qos": ("connection-lost", "stale-connection", "no-session"),
     "caching.ack_timeout_s": (*_LOSS, "short-timeout"),
     "caching.part_bytes": _LOSS,
     "caching.window": ("round-trips", "windows", "link-queue", "receive-buffer"),

@@ -137,7 +137,7 @@ def _cause_clause(counts: Counter[Finding]) -> str:
         return text
     if cause == "link-queue":  # The saturated resource names the place.
         text = "the send queue overflowed"
-    if cause in (*_OVERFLOWS, "no-session", "connection-lost"):
+    if cause in (*_OVERFLOWS, "no-session", "connection-lost", "stale-connection"):
         return f"{clause(behind)}, so {text}"
     return f"{text} while {clause(behind)}"
 

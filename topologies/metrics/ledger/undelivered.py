@@ -8,6 +8,7 @@ A *pair* is one observation and one subscriber. A `Case` is a pair that was gene
 
 from __future__ import annotations
 
+from bisect import bisect
 from functools import cache
 from math import inf
 from operator import attrgetter
@@ -264,6 +265,9 @@ class Undelivered:
             case "no-subscriber":
                 return Finding("no-session", device, behind=self._why_away(case, drop) or self._backlog(case))
             case "stream-reset":
+                restart = self._unnoticed_restart(case) if device == case.source else None
+                if restart:
+                    return Finding("stale-connection", device, behind=by_fault(restart))
                 away = self._why_away(case, drop) if device in self._journeys.architecture.brokers else None
                 return Finding("connection-lost", device, behind=away or self._behind(case))
             case reason if reason in _AFTER_WAITING:
@@ -289,6 +293,16 @@ class Undelivered:
         if finding.cause == "fault" and all(outage.until(inf) < until_s < inf for outage in finding.faults):
             return finding._replace(cause="aftermath")
         return None if finding.cause in ("held", "delay") else finding
+
+    def _unnoticed_restart(self, case: Case) -> Outage | None:
+        """A restart of the broker that ended before the observation, unnoticed by its source."""
+        changes = self._trace.sightings.sessions.get(case.source, [])
+        index = bisect(changes, (case.made_s,))
+        if not index or case.source in self._trace.schedule.sleepers:  # A sleeper never pings.
+            return None
+        since_s, is_connected, broker = changes[index - 1]
+        crash = self._routes.outage_index.memory_losses(broker, BROKER).first_after(since_s)
+        return crash if is_connected and crash and crash.until(inf) <= case.made_s else None
 
     def _why_away(self, case: Case, drop: Drop) -> Finding | None:
         """The outage between the broker and the subscriber that explains a missing session."""
