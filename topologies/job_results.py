@@ -22,7 +22,7 @@ from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.model.job import JobSource
 from gateway.mapreduce.output.diagnosis import diagnose
 from gateway.mapreduce.output.results import Result, Table
-from gateway.rules import FIELD_MISSING
+from gateway.rules import FIELD_MISSING, NO_MATCH
 from topologies.formats import cell_text
 from topologies.manifest import JOBS_FILE
 from topologies.notebook_view import ROWS_MAX, Displayed, View
@@ -228,6 +228,7 @@ class _JobRecords:
         self._chunks: dict[str, dict[tuple[int, int], bytes]] = {}
         self._generated: dict[str, Record] = {}
         self._stored: dict[str, Record] = {}
+        self._finished: list[str] = []
 
     def add(self, record: dict[str, Any]) -> None:
         if self._in_network is not None:
@@ -243,6 +244,8 @@ class _JobRecords:
                 self._arrived_s.setdefault(record["id"], record["t"])
             case "delivered" if self._planned and record["device"] in self._sinks:
                 self._arrived_s.setdefault(record["id"], record["t"])
+            case "finished" if self._planned:
+                self._finished.append(record["id"])
             case "job-submitted":
                 self._submitted[record["job"]] = record
             case "attempt-began":
@@ -331,6 +334,11 @@ class _JobRecords:
             diagnostics = diagnose(source, (), result, stored=series, set_prefix=f"job.{number}.parameters.")
         except InputError as error:  # `job run` stops at an unknown field, but a run has other results too
             diagnostics = (FIELD_MISSING(error.problem, error.hint or ""),)
+        is_input = load(source).source.takes()
+        unstored = (self._generated[id_] for id_ in self._finished if id_ in self._generated)
+        if not result.records and not result.bad_records and any(map(is_input, unstored)):
+            message = "the job has no input, because finished observations are not stored"
+            diagnostics = (NO_MATCH(message, "A protocol stores only what it passes to `ctx.deliver`."),)
         return tuple(msgspec.structs.replace(diagnostic, key=f"job[{number}]") for diagnostic in diagnostics)
 
     def _missed(self, fields: dict[str, Any], source: JobSource) -> tuple[int, int]:

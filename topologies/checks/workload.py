@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from edge.sensors.sensor import SensorConfig
 from edge.sleeping.cycle import SleepConfig
 from edge.uplinks.unconfirmed import OBSERVATION_BYTES_MAX
+from gateway.rules import NO_MATCH
 from topologies.formats import seconds
 from topologies.planning.airtime import observation_bytes
 from topologies.planning.experiment import Experiment
@@ -147,6 +148,10 @@ def jobs(experiment: Experiment) -> Iterator[Diagnostic]:
 
     series = {(sensor.kind, device) for device, configs in experiment.sources.items() for sensor in configs}
     for n, (_, source) in enumerate(experiment.jobs):
+        if experiment.work_routes:
+            message = "the job has no input, because `offload` finishes observations and stores none"
+            yield NO_MATCH(message, "Use an architecture that delivers them, such as star.", key=f"job[{n}]")
+            continue
         for diagnostic in unmatched_series(source, sorted(series), f"job.{n}.parameters."):
             yield replace(diagnostic, key=f"job[{n}]")
 
