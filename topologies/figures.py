@@ -209,6 +209,10 @@ class Delivery(Section, title="Delivery"):
     """Pairs whose observation was due, but not generated."""
     finished_ratio = Figure("finished_ratio", RATIO, None, "finished, not delivered", when="finished")
     """The share of `observations` that a protocol finished with `ctx.finish`, which counts as arriving."""
+    finished_share_of_ = Figure("finishing.*.finished_share", RATIO)
+    """The share of one kind's arrived observations that was finished. Only in runs that finish some."""
+    travelling_ratio_of_ = Figure("finishing.*.travelling_ratio", RATIO, "more")
+    """`delivery_ratio` of one kind of data, without what a protocol finished early, as a filter does."""
     missed_by_sleepers = Figure("missed_by_sleepers", COUNT, "less", "messages missed in sleep", rare=True)
     """Messages of your protocol that never arrived because their addressee slept, in the whole run."""
     wrong_readings = Figure("wrong_readings", COUNT, "less", "wrong readings", rare=True)

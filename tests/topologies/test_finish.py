@@ -4,9 +4,15 @@ import statistics
 from pathlib import Path
 
 import pytest
+import tomli_w
 
 import birdhouse
+from topologies.checks.diagnose import diagnose
+from topologies.planning.building import build_experiment
 from topologies.protocols.guard import ProtocolFailed
+from topologies.ranking.contenders import RunRow
+from topologies.reporting.answer.sentences import answer
+from topologies.spec.reader import parse_spec
 
 EXAMPLES = Path(__file__).parents[2] / "examples"
 SITE = {
@@ -42,6 +48,11 @@ FILTER = (
     "ctx.finish(observation.id) if observation.id.sequence % self.options.every"
     " else ctx.send('sink', Data(observation))"
 )
+
+
+def headline(*results):
+    summaries = [result.summary for result in results]
+    return answer([RunRow(summary.run.architecture, {}, 1, 1.0, summary.row) for summary in summaries])[0]
 
 
 @pytest.fixture
@@ -137,6 +148,89 @@ def test_a_protocol_that_does_less_is_not_ranked(protocol, tmp_path, mine, rival
     assert headline.startswith(opening)
     assert "wins" not in headline
     assert "tie" not in headline
+
+
+CUT = {"kind": "link-down", "between": ["hub", "sink"], "at_s": 0}
+ON_THE_HUB = (
+    "ctx.send('hub', Data(observation))",
+    "observation = message.observation; ctx.deliver(observation) if ctx.device == 'sink' else " + FILTER,
+)
+
+
+@pytest.mark.parametrize("handlers", [(FILTER,), ON_THE_HUB], ids=["sensor", "hub"])
+def test_the_answer_says_that_none_of_the_others_arrived(protocol, run, handlers):
+    result = run(protocol(*handlers), fault=[CUT])
+    assert result.summary.row["travelling_ratio_of_temperature"] == 0
+    assert headline(result).startswith("None of the temperature data that had to travel was on time. Overall")
+
+
+def test_the_answer_gives_the_rate_of_the_others(protocol, run):
+    result = run(protocol(FILTER), duration_s=60, fault=[CUT | {"at_s": 15}])
+    stop_s = result.manifest.stop_s
+    alarms_s = [
+        record["t"]
+        for record in result.trace()
+        if record["event"] == "generated"
+        and int(record["id"].split(":")[1]) % 4 == 0
+        and result.manifest.warmup_s <= record["t"] < stop_s
+    ]
+    expected = sum(t_s < 15 for t_s in alarms_s) / len(alarms_s)
+    assert 0 < expected == result.summary.row["travelling_ratio_of_temperature"]
+    assert headline(result).startswith(
+        f"Only {expected * 100:.0f} % of the temperature data that had to travel"
+    )
+
+
+@pytest.mark.parametrize(
+    ("handlers", "keys"),
+    [
+        ((FILTER,), {}),
+        (
+            ("ctx.send('sink', Data(observation))", "ctx.finish(message.observation.id)"),
+            {"fault": [CUT | {"at_s": 12}]},
+        ),
+        (("ctx.set_timer(observation.id, 1)",), {"fault": [{"kind": "crash", "device": "cam1", "at_s": 10}]}),
+    ],
+    ids=["healthy", "all travel", "none travels"],
+)
+def test_a_rate_that_hides_nothing_stands_alone(protocol, run, handlers, keys):
+    assert "travel" not in headline(run(protocol(*handlers), **keys))
+
+
+def test_one_that_loses_a_whole_kind_is_ranked(protocol, run):
+    sensors = [{"kind": kind, "period_s": 1} for kind in ("level", "command")]
+    sends = "ctx.send('sink', Data(observation))"
+    on_message = "ctx.deliver(message.observation) if message.observation.kind == 'level' else "
+    works = protocol(sends, on_message + "ctx.finish(message.observation.id)", name="works")
+    loses = protocol(sends, on_message + "None", name="loses")
+    works, loses, star = (run(name, sensor=sensors) for name in (works, loses, "star"))
+    assert headline(works, loses).startswith("Works wins")
+    assert headline(works, star).startswith("Works finished all command observations without delivering")
+
+
+def test_a_setting_that_finishes_everything_at_once_does_not_win_a_sweep(protocol, run):
+    file = protocol(f"{AT_ONCE} if self.options.every == 10 else {FILTER}")
+    summaries = {every: run(file, mine={"every": every}, fault=[CUT]).summary for every in (2, 4, 10)}
+    rows = [
+        RunRow("mine", {"mine.every": every}, 1, 1.0, summary.row) for every, summary in summaries.items()
+    ]
+    assert answer(rows)[0] == (
+        "None of the temperature data that had to travel was on time in mine interval 2 and mine interval 4. "
+        "Mine interval 10 finished its observations the moment they were made, and is not ranked."
+    )
+
+
+def test_a_job_says_that_its_input_was_finished(protocol, run):
+    (job,) = run(protocol(AT_ONCE), storage={"kind": "paxos"}, job=[{"job": "hourly"}]).jobs
+    (warning,) = job.diagnostics
+    assert "finished observations are not stored" in warning.message
+
+
+def test_a_job_after_offload_is_reported_before_the_run():
+    spec = parse_spec(tomli_w.dumps(SITE | {"storage": {"kind": "paxos"}, "job": [{"job": "hourly"}]}))
+    for architecture, count in ("offload", 1), ("star", 0):
+        diagnostics = diagnose(build_experiment(spec, architecture))
+        assert sum("stores none" in diagnostic.message for diagnostic in diagnostics) == count
 
 
 def test_a_protocol_named_offload_keeps_its_name_and_its_table(protocol, run):

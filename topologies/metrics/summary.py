@@ -47,6 +47,7 @@ from topologies.metrics.storage.tier_cost import TierCost, tier_cost
 from topologies.metrics.timeliness.age import Age, AgeWindows, age, age_curves
 from topologies.metrics.timeliness.convergence import Convergence, convergence
 from topologies.metrics.timeliness.delivery import Delivery, Pairs, delivery
+from topologies.metrics.timeliness.finishing import Finishing, finishing_by_kind
 from topologies.metrics.timeliness.viewers import Viewing, viewing
 from topologies.metrics.verdict import Expectation, RunVerdict
 from topologies.rules import runs as rules
@@ -183,6 +184,8 @@ class Summary(msgspec.Struct, frozen=True, kw_only=True):
     """What the user's programs printed, by the name of the figure."""
     job_duration_s: float | None = None
     job_repeated_tasks: int | None = None
+    finishing: dict[str, Finishing] = {}
+    """By kind of observation. Empty unless the run finished some."""
 
     @property
     def finished_ratio(self) -> float | None:
@@ -413,6 +416,7 @@ def summary_of(trace: TraceData) -> Summary:
         discarded=dict(sorted(trace.discarded.items())),
         disconnects=trace.disconnects,
         finished=len(trace.finished.keys() & trace.counted.made.keys()),
+        finishing=finishing_by_kind(trace, pairs),
         missed_by_sleepers=trace.sleep.missed_messages().total(),
         wrong_readings=len(trace.misread),
         bad_sensors=bad_sensors(trace),

@@ -31,6 +31,7 @@ from topologies.ranking.ties import tied
 from topologies.reporting import flows
 from topologies.reporting.answer.clients import only_clients
 from topologies.reporting.answer.decision import decide, deciding_criteria
+from topologies.reporting.answer.finishing import travelling_rates
 from topologies.reporting.answer.programs import is_own, main_criteria, own_figures
 from topologies.reporting.answer.viewers import FRESH, SOURCE_LOAD
 from topologies.reporting.power import is_about_batteries, is_about_months, monthly_data_label
@@ -190,6 +191,9 @@ def _network_and_storage(contenders: Sequence[Contender], summaries: Sequence[Su
     finishes = bool(_total(contenders, finished))
     if finishes:
         yield from _entry(Delivery.finished_ratio.label, contenders, finished, priority=1, judged=False)
+    for rate in travelling_rates(contenders)[:KINDS_MAX]:
+        kind = textwrap.shorten(rate.kind, 24, placeholder="…")
+        yield from _entry(f"travelling {kind} on time", contenders, rate, priority=0)
     yield from _fates(contenders)
     yield from _entry(
         Delivery.latency_p50_s.label, contenders, figures.LATENCY, priority=0 if finishes else 2

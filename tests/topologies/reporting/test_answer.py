@@ -129,6 +129,7 @@ def test_a_random_fault_that_never_occurred_is_reported_in_words():
         ("link_silence_max_s", (1.9, 0.05), "handover gap 50 ms against 1.9 s for alpha"),
         ("latency_p50_s", (0.5, 0.05), "median latency 50 ms against 500 ms for alpha"),
         ("bytes_per_delivered", (900.0, 300.0), "66 % less traffic than alpha"),
+        ("bytes_per_delivered", (900.0, 0.0), "no traffic"),
     ],
 )
 def test_when_delivery_ties_the_figure_that_differs_is_the_answer(key, values, words):

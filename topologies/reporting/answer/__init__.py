@@ -8,4 +8,5 @@ Start with `decision`, which decides what matters most. `sentences` puts that in
 - Which reason for misses stands for several runs? `main_reasons`
 - Which figures rank a comparison? `contest`. What does a tie cost? `price`
 - When is a comparison unfair or uncertain? `scope`. Who competes on a LoRaWAN site? `lorawan`
+- What do finished observations hide, and who did less work? `finishing`
 """

@@ -19,11 +19,11 @@ from topologies.ranking.contenders import (
     label,
     swept_keys,
 )
+from topologies.reporting.answer.finishing import unequal_work
 from topologies.reporting.answer.main_reasons import VARYING
 from topologies.reporting.answer.phrases import listed
 from topologies.reporting.swept_keys import key_words
 
-_ROUNDING = 1e-5
 _THROUGHPUTS = ("client_throughput_per_s", "flow_goodput_kbps")
 
 
@@ -33,7 +33,9 @@ def objections(runs: Sequence[RunRow]) -> Iterator[str]:
     fault_keys = [key_words(key) for key in keys if key.startswith(("fault", "random_fault"))]
     if runs[0].killed and fault_keys:
         yield f"--kill replaces the spec's faults, so the {listed(fault_keys)} was not tested"
-    yield from _finishing(runs)
+    unequal = unequal_work(runs)
+    if unequal:
+        yield unequal
     window_keys = _window_keys(runs)
     if window_keys:
         names = listed([key_words(key) for key in window_keys])
@@ -44,32 +46,6 @@ def objections(runs: Sequence[RunRow]) -> Iterator[str]:
     if shared < total and "seed" not in keys:
         some = f"only {shared}" if shared else "none"
         yield f"{some} of the {total} seeds ran in every case, so differences may be due to chance"
-
-
-def _finishing(runs: Sequence[RunRow]) -> Iterator[str]:
-    """Finishing is easier than delivering, so contenders are ranked only if they do the same."""
-    finishes: dict[str, bool] = {}
-    delivers: dict[str, bool] = {}
-    for run in runs:
-        arrived, finished = run.row.get("delivery_ratio_ever") or 0.0, run.row.get("finished_ratio") or 0.0
-        if arrived:
-            finishes[run.name] = finishes.get(run.name, False) or finished > 0
-            delivers[run.name] = delivers.get(run.name, False) or arrived - finished > _ROUNDING
-    least_work = min(((delivers[name], not finishes[name]) for name in finishes), default=None)
-    easy = [name for name in finishes if (delivers[name], not finishes[name]) == least_work]
-    others = [name for name in finishes if name not in easy]
-    instant = [
-        run.name for run in runs if run.row.get("finished_ratio") and run.row.get("latency_p99_s") == 0
-    ]
-    if others:
-        some = "some" if delivers[easy[0]] else "all"
-        yield (
-            f"{listed(easy)} finished {some} observations without delivering them, "
-            f"and cannot be ranked against {listed(others)}"
-        )
-    elif instant and len(set(instant)) < len(finishes):
-        names = listed(list(dict.fromkeys(instant)))
-        yield f"{names} finished its observations the moment they were made, and is not ranked"
 
 
 def not_covered(runs: Sequence[RunRow]) -> Iterator[str]:

@@ -32,6 +32,7 @@ from topologies.reporting.answer.failures import (
     untried_devices,
     worst_failure,
 )
+from topologies.reporting.answer.finishing import hidden_misses
 from topologies.reporting.answer.harms import harms_and_exclusions, storage_harms
 from topologies.reporting.answer.main_reasons import main_limit, typical_run
 from topologies.reporting.answer.phrases import (
@@ -76,7 +77,7 @@ def answer(rows: Sequence[RunRow], figure: str | None = None) -> list[str]:
 def _has_bad_news(rows: Sequence[RunRow]) -> bool:
     headline = decide(rows)
     is_poor = not headline.ranks or headline.ranks[-1].mean < GOOD_RATE
-    return is_poor or bool(harms_and_exclusions(headline, rows))
+    return is_poor or any(hidden_misses(headline.field)) or bool(harms_and_exclusions(headline, rows))
 
 
 def opens_with_storage(rows: Sequence[RunRow]) -> bool:
@@ -185,7 +186,8 @@ def _news(headline: Headline, rows: Sequence[RunRow]) -> list[str]:
         result[0] = f"with {_victims(headline)} down, {result[0]}"
     has_trend = bool(trend_keys(headline)) and not objections
     ongoing = "" if has_trend else ongoing_rate(headline)  # a trend is already in terms of the ongoing rate
-    hidden = [clause for clause in (ongoing, failing_kind(headline)) if clause]
+    travelling = list(hidden_misses(headline.field))
+    hidden = [clause for clause in (*travelling[:1], ongoing, failing_kind(headline)) if clause]
     if hidden:
         news += hidden
         result[0] = f"overall, {result[0]}"
@@ -197,7 +199,8 @@ def _news(headline: Headline, rows: Sequence[RunRow]) -> list[str]:
         # An empty battery matters more than a win, and less than failed delivery.
         position = 1 if headline.winner is None and not hidden else 0
         result.insert(position, battery_news)
-    return [*news, *objections, *result, *kinds_failing_in_some(headline), *viewer_clauses(headline.field)]
+    other_kinds = [*travelling[1:], *kinds_failing_in_some(headline)]
+    return [*news, *objections, *result, *other_kinds, *viewer_clauses(headline.field)]
 
 
 def _victims(headline: Headline) -> str:

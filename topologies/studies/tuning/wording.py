@@ -10,6 +10,7 @@ from topologies.ranking.ties import tied
 from topologies.reporting.answer import lorawan, viewers
 from topologies.reporting.answer.contest import cheapest
 from topologies.reporting.answer.decision import Headline, decide, deciding_criteria
+from topologies.reporting.answer.finishing import hidden_misses
 from topologies.reporting.answer.harms import harms_and_exclusions
 from topologies.reporting.answer.phrases import listed, means, noun_of, rate_unit, sentence
 from topologies.reporting.answer.result import advantage
@@ -31,6 +32,7 @@ def headline(rows: Sequence[RunRow], *, helped: bool = True) -> str:
         return "Nothing was observed, so there is nothing to tune."
     remarks = [
         *harms_and_exclusions(result, rows),
+        *hidden_misses(result.field),
         ongoing_rate(result),
         failing_kind(result),
         empty_battery(result),
