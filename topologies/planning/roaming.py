@@ -49,7 +49,7 @@ def with_roaming(plan: Plan, spec: Spec, topology: Topology) -> Plan:
 def first_access_points(cells: Cells) -> dict[str, str]:
     """Each station's strongest access point at the start."""
     # The pairs are sorted by rising margin, so the dict keeps the strongest.
-    return dict(sorted(cells.coverages, key=lambda pair: cells.margin_db(*pair, 0.0)))
+    return dict(sorted(cells.coverages, key=lambda pair: cells.margin_db(pair[0], pair[1], 0.0)))
 
 
 def cells_of(spec: Spec, topology: Topology) -> Cells | None:

@@ -287,6 +287,21 @@ def _offload(draw):
     return {"architectures": ["offload"], "offload": options}
 
 
+def _work_by_kind(draw):
+    """The other kinds take no time."""
+    return _sensor(2, kind="frame", payload_bytes=40, devices="cam1")(draw) | {
+        "offload": {"work_s": {"frame": draw.period_s / 10}}
+    }
+
+
+def _actuator_behind_nat(draw):
+    """It has no sensor, so only its keep-alive holds the NAT open for the results."""
+    return {
+        "offload": {"at": "sink", "result_to": draw.rng.choice(("hub", "relay1"))},
+        "links": {"backhaul": {"nat": True, "nat_tcp_timeout_s": 255}},
+    }
+
+
 def _cascade(draw):
     return {"cascade": [{"name": "wear", "devices": ["cam1", "relay1"], "wear_bytes": 2000}]}
 
@@ -410,6 +425,8 @@ ADDITIONS = {
     "viewers": Feature(_viewers, axis="viewers", needs=("star", "caching", "gossip")),
     "subscribed-viewers": Feature(_subscribed_viewers, axis="viewers", needs=("star",)),
     "moved-broker": Feature(_moved_broker, needs=("star",)),
+    "work-by-kind": Feature(_work_by_kind, needs=("offload",)),
+    "actuator-behind-nat": Feature(_actuator_behind_nat, needs=("offload",)),
 }
 
 # These may do so without any fault.

@@ -32,4 +32,5 @@ SAMPLE = (
     "minutes star spokes cellular sleep no-session link-down",
     "seconds offload tree wifi photographs paxos crash",
     "minutes offload spokes cellular sleep nat link-down",
+    "quarter-hours offload tree wifi work-by-kind actuator-behind-nat crash",
 )

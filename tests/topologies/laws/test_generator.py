@@ -89,7 +89,7 @@ def test_only_alternatives_and_refused_pairs_never_meet():
     """Alternatives are on one axis, or need different features of one axis."""
 
     def axes(name):
-        return {FEATURES[other].axis for other in (name, *FEATURES[name].needs)} - {None}
+        return {FEATURES[name].axis}.union(*map(axes, FEATURES[name].needs)) - {None}
 
     apart = set(combinations(FEATURES, 2)).difference(compatible_pairs())
     unexplained = {frozenset((first, second)) for first, second in apart if not axes(first) & axes(second)}
