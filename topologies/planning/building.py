@@ -28,6 +28,7 @@ from topologies.planning.roaming import cells_of
 from topologies.planning.sensing.replays import load_replay
 from topologies.planning.sensing.sensor_faults import check_sensor_faults
 from topologies.planning.sensing.sensor_units import with_common_units
+from topologies.planning.shared_frames import with_room_for_wakeups
 from topologies.planning.sleep_state import wants_connections_kept
 from topologies.planning.timing.media import with_feasible_fallbacks, with_spare_radios
 from topologies.planning.timing.modems import with_modem_modes
@@ -95,7 +96,8 @@ def build_experiment(
         stated_duration_s=None if spec is stated else stated.duration_s,
     )
     _validate(experiment)
-    planned = with_spare_radios(with_feasible_fallbacks(topology, experiment.sources, spec.deadline_s))
+    planned = with_room_for_wakeups(experiment, topology)
+    planned = with_spare_radios(with_feasible_fallbacks(planned, experiment.sources, spec.deadline_s))
     with_modems = with_modem_modes(
         planned, experiment.sources, stay_attached=wants_connections_kept(experiment)
     )

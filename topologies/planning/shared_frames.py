@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from math import ceil, inf
 
 import msgspec
 from msgspec.structs import replace
@@ -12,11 +13,18 @@ from edge.uplinks.codec import FIXED_HEADER_BYTES
 from edge.uplinks.frames import DATAGRAM_VALUE_BYTES_MAX, Framing, ids_in, shares_frames, typical_value_bytes
 from edge.uplinks.unconfirmed import Uplink
 from topologies.encoded_observations import observations_in
+from topologies.network.topology import Topology
+from topologies.network.uplink_headers import with_specs_changed
 from topologies.planning.airtime import HEADER_BYTES
 from topologies.planning.experiment import Experiment
 from topologies.planning.sensing.timers import is_read_with
 from underlay.links.link import LinkSpec
+from underlay.power.sleep import Sleep
 
+_VALUE_BYTES = 9
+"""The longer form of a number."""
+_FRAME_BYTES_MAX = 242
+"""The largest payload of LoRaWAN. The queue does not grow for pictures."""
 _UPLINK_START = b"\x92\x01\x95"
 """How msgpack begins an `Uplink`: two elements, its tag, and an observation's five elements."""
 
@@ -51,6 +59,43 @@ def sensors_as_sent(experiment: Experiment) -> dict[str, list[SensorConfig | Non
         return {name: list(sensors) for name, sensors in experiment.sources.items()}
     room_bytes = _room_bytes(experiment)
     return {name: _as_sent(name, sensors, room_bytes[name]) for name, sensors in experiment.sources.items()}
+
+
+def with_room_for_wakeups(experiment: Experiment, topology: Topology) -> Topology:
+    """Enlarge the default send queues of LoRaWAN, so that they hold all frames of one wake-up.
+
+    Real firmware hands its radio one frame at a time. `unconfirmed` hands over all at once, and the queue
+    counts each with the headers that the link elides.
+    """
+    network, spec = topology.network, experiment.spec
+    sources = experiment.fixed_header_sources
+    if not sources:
+        return topology
+    needed_bytes = max(
+        _wakeup_bytes(experiment.sources[name], network.device(name).sleep) for name in sources
+    )
+    stated = {
+        table.given().get("queue_bytes")
+        for table in (spec.links.radio, spec.links.backhaul, *spec.link, *spec.channel)
+    }
+
+    def enlarge(link: LinkSpec) -> LinkSpec:
+        if link.elided_bytes != HEADER_BYTES + FIXED_HEADER_BYTES or link.queue_bytes in stated:
+            return link
+        return replace(link, queue_bytes=max(link.queue_bytes, needed_bytes))
+
+    enlarged = with_specs_changed(network, enlarge)
+    return topology if enlarged == network else replace(topology, network=enlarged)
+
+
+def _wakeup_bytes(sensors: tuple[SensorConfig, ...], sleep: Sleep | None) -> int:
+    """At least the IP bytes of a batch and of the values that complete it, if each has its own frame."""
+    count = float(len(sensors))
+    if sleep:
+        interval_s = sleep.interval_s or inf
+        count += min(sleep.batch_size - 1, sum(interval_s / sensor.period_s for sensor in sensors))
+    payload_bytes = max(sensor.payload_bytes or _VALUE_BYTES for sensor in sensors)
+    return ceil(count) * (HEADER_BYTES + FIXED_HEADER_BYTES + min(payload_bytes, _FRAME_BYTES_MAX))
 
 
 def _as_sent(device: str, sensors: tuple[SensorConfig, ...], room_bytes: int) -> list[SensorConfig | None]:

@@ -203,7 +203,7 @@ class ChannelBase(ABC):
                     addressees.append(sleeper)
         totals = self.addressed_bytes[sender]
         for addressee in addressees:
-            if addressee not in self._sleepers.asleep:
+            if addressee not in self._sleepers.deaf:
                 packet_bytes = self._compressed_bytes(size_bytes)
                 totals[addressee] = totals.get(addressee, 0) + packet_bytes
                 if data:
@@ -280,7 +280,7 @@ class ChannelModel(ChannelBase):
 
     def hear(self, sender: str, hearer: str, end_s: float, size_bytes: int) -> float:
         """When the sender's latest packet, which ends at `end_s`, arrives at `hearer`; or LOST or ASLEEP."""
-        if hearer in self._sleepers.asleep:
+        if hearer in self._sleepers.deaf:
             return ASLEEP
         fragments = self.spec.fragments(size_bytes)
         state = self._senders[sender]
@@ -382,7 +382,7 @@ class ChannelModel(ChannelBase):
         self.mark_active(sender)
         addressees = None if target is None else (target,)
         self._count_addressed(sender, addressees, size_bytes, data)
-        if target not in self.overhearers and target not in self._sleepers.asleep:
+        if target not in self.overhearers and target not in self._sleepers.deaf:
             self._count_addressed_s(sender, target, airtime_s)
         if target is None:
             for hearer in self._sleepers.awake:

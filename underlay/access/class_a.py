@@ -3,6 +3,7 @@
 A class A device listens only in two short windows after each of its own frames. A gateway therefore holds the
 device's packets in a separate queue. After hearing an uplink, the gateway sends one frame in the first window
 in which the gateway is idle and within its duty cycle. A broadcast never reaches a class A device.
+A sleeper listens too, even if the duty cycle held its frame back until its program had gone to sleep.
 
 This module decides when a downlink is due. `underlay.access.contention` transmits it and charges its airtime
 to the duty cycle.
@@ -58,14 +59,13 @@ class ClassADownlinks:
         windows = self._windows.after(factor)
         openings = [(now_s + window.delay_s, window) for window in windows]
         first_opening_s, _ = openings[0]
-        gateways = [] if device.name in self.sleepers.asleep else heard_by
         device.answered = False
-        for gateway in gateways:
+        for gateway in heard_by:
             self._drop_outdated(gateway, device.name)
             self._events.at(first_opening_s, self._on_window, (gateway, device), openings)
         # If a downlink can end the listening early, follow the windows one by one. Otherwise count both as
         # empty now.
-        if gateways and not self._windows.minimal:
+        if heard_by and not self._windows.minimal:
             self._listen(device, [(now_s + window.closed_s, window) for window in windows])
         else:
             self._channel.windows_s[device.name] += windows.listen_s
@@ -73,6 +73,7 @@ class ClassADownlinks:
 
     def on_downlink(self, device: Station, frame: Transmission) -> None:
         device.ready_s = max(device.ready_s, frame.end_s)  # It does not send while it receives.
+        self.sleepers.listen(device.name, self._events, frame.end_s)
         if not self._windows.minimal and self._air.senses(device.name, frame):
             device.answered = True
             self._keep_busy(device, frame.end_s)
@@ -126,7 +127,7 @@ class ClassADownlinks:
 
     def _on_window(self, ends: tuple[Station, Station], openings: _WindowTimes) -> None:
         gateway, device = ends
-        if device.name in self.sleepers.asleep or device.answered:
+        if device.answered:
             return
         (_, window), *later = openings
         held_packets = gateway.held.get(device.name)

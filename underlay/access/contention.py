@@ -389,7 +389,7 @@ class ContendedChannel(ChannelBase):
             failed = deaf.copy()
             for hearer in self._unready(awake):
                 failed[hearer] = COLLIDED
-            failed |= yield from self._transmit(frame, awake, random, self._sleepers.asleep)
+            failed |= yield from self._transmit(frame, awake, random, self._sleepers.deaf)
             if failed:
                 missing = {hearer: failed[hearer] for hearer in missing if hearer in failed}
             else:

@@ -9,7 +9,8 @@ the device gets it at once, later or never:
 - A cellular radio is connected from any packet until `tail_s` after the last, and listens all that time.
   A sleeper's also stays connected until the device sleeps, so a wake-up pays for one connection.
 - A LoRaWAN sleeper gets one packet after each of its own. `underlay.access.class_a` models that frame by
-  frame, so `ClassA` is only for links and ideal queues.
+  frame, so `ClassA` is only for links and ideal queues. It also listens after a frame that leaves late,
+  when it is already asleep.
 
 Most radios always listen. They have no `Transceiver`, and their packets take the fabrics' fast paths.
 
@@ -23,7 +24,7 @@ from collections import defaultdict, deque
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from functools import partial
-from math import inf
+from math import inf, nextafter
 
 from underlay.event_queue import EventQueue
 from underlay.links.link import CUT, QUEUE_FULL, OnBusy
@@ -97,8 +98,10 @@ class Transceivers:
         for channel in network.channels:
             in_channel_model = channel.access.class_a if channel.access else ()
             for member in channel.members:
-                # An empty profile avoids a `ClassA` where the channel already models the windows.
-                profile = "" if member in in_channel_model else channel.profile
+                profile = channel.profile
+                if member in in_channel_model and member in self.sleepers.names:
+                    self._by_device[member].setdefault(channel.name, ClassAOnChannel(self, member))
+                    profile = ""  # The channel reports the windows as busy time.
                 self._add_sleeper(member, channel.name, channel.spec, profile, channel.windows)
 
     def __bool__(self) -> bool:
@@ -168,12 +171,17 @@ class Transceiver:
     def asleep(self) -> bool:
         return self._device in self._asleep
 
+    @property
+    def deaf(self) -> bool:
+        """Whether sleep keeps it from receiving."""
+        return self.asleep
+
     def on_sent(self, size_bytes: int, arrival_s: float) -> None:
         """Note that the radio sends a packet. `arrival_s` is its fate, or `LOST` if that is unknown."""
 
     def receive(self, deliver: Deliver) -> None:
         """Handle a frame that has reached the device. `deliver` is called now or in a later window."""
-        if self._device in self._asleep:
+        if self.deaf:
             deliver(False)
         else:
             self._take(deliver)
@@ -274,6 +282,14 @@ class PowerSaving(Transceiver):
             self._owner.write(self._events.now, RadioReleased(self._name), self._device)
 
 
+class ClassAOnChannel(Transceiver):
+    """A class A radio whose channel models its windows, and so delivers only what it receives."""
+
+    @property
+    def deaf(self) -> bool:
+        return False
+
+
 class ClassA(Transceiver):
     """A LoRaWAN class A radio, which receives at most one packet after each uplink.
 
@@ -296,6 +312,14 @@ class ClassA(Transceiver):
         self._frame_s = spec.frame_bytes * 8e-3 / spec.rate_kbps
         self._closes_s = -inf
 
+    @property
+    def deaf(self) -> bool:
+        return self._device in self._owner.sleepers.deaf
+
+    def on_sleep(self) -> None:
+        if self.deaf:
+            super().on_sleep()
+
     def on_sent(self, size_bytes: int, arrival_s: float) -> None:
         if arrival_s == QUEUE_FULL:
             return
@@ -309,6 +333,8 @@ class ClassA(Transceiver):
         if arrival_s >= 0.0:
             closes_s = arrival_s + self._windows.rx2.delay_s + self._frame_s
             self._events.at(arrival_s + self._windows.rx1.delay_s, self._on_window, closes_s)
+            self._owner.sleepers.listen(self._device, self._events, closes_s)
+            self._events.at(nextafter(closes_s, inf), lambda *_: self.on_sleep())
 
     def _take(self, deliver: Deliver) -> None:
         self._held.append(deliver)

@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Mapping
+from math import inf, nextafter
 from typing import Generic, TypeVar
+
+from underlay.event_queue import EventQueue
 
 _Hearer = TypeVar("_Hearer")
 
@@ -11,11 +15,14 @@ _Hearer = TypeVar("_Hearer")
 class Sleepers:
     """The devices that can sleep. They start asleep."""
 
-    __slots__ = ("asleep", "awake", "names", "wakeups")
+    __slots__ = ("_windows", "asleep", "awake", "deaf", "names", "wakeups")
 
     def __init__(self, names: frozenset[str] = frozenset()) -> None:
         self.names = names
         self.asleep = set(names)
+        self.deaf = set(names)
+        """Those that are asleep, except while a class A radio listens for the answer to one of its frames."""
+        self._windows = Counter[str]()
         self.awake: dict[str, None] = {}
         self.wakeups = dict.fromkeys(sorted(names), 0)
 
@@ -31,6 +38,24 @@ class Sleepers:
         else:
             self.asleep.add(device)
             self.awake.pop(device, None)
+        self._update_deaf(device)
+
+    def listen(self, device: str, events: EventQueue, until_s: float) -> None:
+        """Let a device receive up to and including a time, even if it is asleep."""
+        if device in self.names:
+            self._windows[device] += 1
+            self._update_deaf(device)
+            events.at(nextafter(until_s, inf), self._stop_listening, device)
+
+    def _stop_listening(self, device: str, _: object) -> None:
+        self._windows[device] -= 1
+        self._update_deaf(device)
+
+    def _update_deaf(self, device: str) -> None:
+        if device in self.asleep and not self._windows[device]:
+            self.deaf.add(device)
+        else:
+            self.deaf.discard(device)
 
 
 class Audience(Generic[_Hearer]):

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from tests.underlay.simulation.actors import Actor, Letter, Note, events, heard, heard_at, says, usage
 from tests.underlay.sleepy import MEDIA, pair
 from underlay.faults import Crash, Restart
+from underlay.links.link import LinkSpec
 from underlay.power.energy import Radio
 from underlay.simulation import World
 from underlay.simulation.scenario import plan_of
@@ -146,3 +147,25 @@ def test_the_board_waits_for_the_rest_of_its_receive_windows(medium, sleep_s, fa
     script = {1: steps(wake, says("b/n", Note())), sleep_s: sleep}
     world = run(pair(medium, profile="lorawan-sf7"), script, {}, faults)
     assert [record["t"] for record in events(world, "radio-wait")] == pytest.approx(wait, abs=1e-3)
+
+
+@pytest.mark.parametrize("medium", ["link", "queue", "class A"])
+def test_a_sleeper_listens_after_a_frame_that_the_duty_cycle_held_back(medium):
+    """The second frame leaves about 50 s after the device has gone to sleep. Then it is deaf again."""
+    slow = LinkSpec(rate_kbps=1.0, delay_ms=10.0, duty_cycle_ratio=0.01, duty_cycle_period_s=0)
+    fast = LinkSpec(rate_kbps=1.0, delay_ms=10.0)
+    network = pair(medium, profile="lorawan-sf7")
+    network = replace(
+        network,
+        links=tuple(replace(link, forward=slow, backward=fast) for link in network.links),
+        channels=tuple(replace(channel, spec=slow, duty_cycle_ratio=0.01) for channel in network.channels),
+    )
+    a = {1: steps(wake, says("b/n", Note("first")), says("b/n", Note("second"))), 5: sleep}
+
+    def answer(ctx, sender, message):
+        if message == Note("second"):
+            ctx.send(sender, Note("answer"))
+
+    world = run(network, a, {200: says("a/n", Note("too late"))}, until_s=300.0, b_answers=answer)
+    assert heard(world, "a/n") == ["answer"]
+    assert heard_at(world, "a/n")[0] > 20

@@ -148,7 +148,7 @@ class LinkHop(Hop):
         """Like `Transmitter.carry`, for a link with `ends` or a NAT. A sleeping end ignores the frame."""
         ends = self.ends
         size_bytes = len(frame) - ETHERNET_BYTES - saved_bytes(frame, self.model.spec.elided_bytes)
-        if ends is not None and (ends.sender.asleep or ends.receiver.asleep):
+        if ends is not None and (ends.sender.asleep or ends.receiver.deaf):
             return
         is_user_data = frame_class is not None and frame_class(memoryview(frame)[ETHERNET_BYTES:])
         if not self.admits(frame, now_s):
@@ -307,7 +307,7 @@ class PrivateHops:
         """Send an IP packet, and return its fate."""
         if hop.is_cut:
             return CUT
-        if hop.ends and hop.ends.receiver.asleep:
+        if hop.ends and hop.ends.receiver.deaf:
             return ASLEEP
         if not self._shared.model.in_range(hop.source, hop.target, now_s):
             return LOST
