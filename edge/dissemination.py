@@ -55,7 +55,10 @@ class Dissemination:
         """The TCP connection to a device broke. Messages on it may or may not have arrived."""
 
     def on_wake(self, ctx: DeviceContext) -> None:
-        """A sleeping device has connected. The observations and timers that waited for this come next."""
+        """A sleeping device has connected. The observations and timers that waited for this come next.
+
+        With this handler or `on_sleep`, every observation waits for a connection, even if nothing is sent.
+        """
 
     def on_sleep(self, ctx: DeviceContext) -> None:
         """A sleeping device is done or has given up. Messages sent here still leave."""
@@ -190,10 +193,22 @@ class DeviceContext:
 class DisseminationNode(Node, Holder):
     """Runs a `Dissemination`. A subclass sets `protocol`, which lists the messages."""
 
+    records_work = False
+    """Whether it emits `Worked` itself. Otherwise a sleeping device infers the work from the timers."""
+
     def __init__(self, make: Callable[[], Dissemination], placement: Placement) -> None:
         self._make = make
         self._placement = placement
         self._deliveries = DeliveryQueue[Observation](placement.deliver_to or "", lambda item: item)
+
+    @property
+    def connects_first(self) -> bool:
+        """Whether a sleeping device must connect before the protocol gets an observation.
+
+        A protocol with `on_wake` or `on_sleep` may send there, so only a connection shows whether it does.
+        """
+        protocol = type(self._dissemination)
+        return (protocol.on_wake, protocol.on_sleep) != (Dissemination.on_wake, Dissemination.on_sleep)
 
     def on_start(self, ctx: Context) -> None:
         self._dissemination = self._make()

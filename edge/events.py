@@ -50,7 +50,7 @@ class Finished(Event, frozen=True, omit_defaults=True, tag="finished"):
 
 
 class Worked(Event, frozen=True, tag="worked"):
-    """The worker of `offload` has processed an observation."""
+    """The worker of `offload` has processed an observation, or a sleeper's own protocol has worked on one."""
 
     id: str
     work_s: float

@@ -6,6 +6,7 @@ sensors --Observed--> dissemination ... network ... dissemination --Arrived--> s
 from __future__ import annotations
 
 import struct
+from collections.abc import Iterable, Iterator
 from hashlib import blake2b
 
 import msgspec
@@ -190,3 +191,21 @@ class Arrived(Observed, frozen=True, array_like=True, tag=6):
         if isinstance(message, Arrived):
             return message
         return Arrived(message.observation)
+
+
+def observations_in(value: object) -> Iterator[Observation]:
+    """Yield the observations in a message, at any depth."""
+    if isinstance(value, Observation):
+        yield value
+        return
+    parts: Iterable[object] = ()
+    if isinstance(value, msgspec.Struct):
+        parts = msgspec.structs.astuple(value)
+    elif isinstance(value, dict):
+        parts = value.values()
+    elif isinstance(value, list | tuple | set | frozenset):
+        parts = value
+    elif hasattr(value, "__dataclass_fields__"):
+        parts = [getattr(value, name) for name in value.__dataclass_fields__]
+    for part in parts:
+        yield from observations_in(part)

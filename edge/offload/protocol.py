@@ -71,11 +71,8 @@ class Listening(Message, frozen=True, array_like=True, tag=4):
 
 
 class Offload(Dissemination):
-    """With `gets_results`, the device has done its own work, and `on_observation` gets the results."""
-
-    def __init__(self, config: OffloadConfig, *, gets_results: bool = False) -> None:
+    def __init__(self, config: OffloadConfig) -> None:
         self._config = config
-        self._gets_results = gets_results
         self.work = WorkQueue(config.work_s, config.work_queue_bytes)
         self._outboxes: dict[str, Outbox] = {}
         self._awaited: set[ObservationId] = set()
@@ -99,11 +96,7 @@ class Offload(Dissemination):
             self._call(ctx, peer)
 
     def on_observation(self, ctx: DeviceContext, observation: Observation) -> None:
-        worker, result_to = self._config.routes[ctx.device]
-        if self._gets_results:
-            self._pass(ctx, result_to, Result(observation))
-        else:
-            self._pass(ctx, worker, Task(observation))
+        self._pass(ctx, self._config.routes[ctx.device].worker, Task(observation))
         self._declare_backlog(ctx)
 
     def on_message(self, ctx: DeviceContext, sender: str, message: Task | Result | Taken | Listening) -> None:
@@ -121,13 +114,18 @@ class Offload(Dissemination):
 
     def on_timer(self, ctx: DeviceContext, timer: Timer) -> None:
         if timer == WORK:
-            observation = self.work.done(ctx)
-            result_to = self._config.routes[observation.id.device].result_to
-            self._pass(ctx, result_to, Result(self._config.result_of(observation)))
-            return
-        assert isinstance(timer, tuple)
-        _, peer = timer
-        self._call(ctx, peer)
+            result = Result(self._config.result_of(self.work.done(ctx)))
+            if ctx.sleeps:
+                # If this handler sent it, the timer of the next work would wait for the connection too.
+                ctx.set_timer(result, 0)
+            else:
+                self._pass_result(ctx, result)
+        elif isinstance(timer, Result):
+            self._pass_result(ctx, timer)
+        else:
+            assert isinstance(timer, tuple)
+            _, peer = timer
+            self._call(ctx, peer)
 
     def on_peer_down(self, ctx: DeviceContext, peer: str) -> None:
         outbox = self._outbox(peer)
@@ -162,6 +160,10 @@ class Offload(Dissemination):
             ctx.set_timer(("call", peer), self._config.keepalives_s[peer])
         elif peer in self._config.keepalives_s and not self._outbox(peer).queue:
             ctx.cancel_timer(("call", peer))
+
+    def _pass_result(self, ctx: DeviceContext, result: Result) -> None:
+        self._pass(ctx, self._config.routes[result.observation.id.device].result_to, result)
+        self._declare_backlog(ctx)
 
     def _pass(self, ctx: DeviceContext, device: str, message: Carrier) -> None:
         if device == ctx.device:

@@ -10,7 +10,7 @@ New observations do not end that backoff. Otherwise an outage would cost a full 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from enum import Enum, auto
 from math import inf
 from typing import NamedTuple, cast
@@ -58,7 +58,7 @@ class ConfirmedParts:
 
 
 class SleepingNode(Node, Holder):
-    """A dissemination node that starts asleep. While asleep, it only queues each `Observed`."""
+    """A dissemination node that starts asleep. While asleep, it sends nothing."""
 
     disconnects = True
     """Whether it needs all of `linger_s` to close a connection before it can open the next."""
@@ -68,6 +68,13 @@ class SleepingNode(Node, Holder):
 
     def on_sleep(self, ctx: Context) -> None:
         """The backlog is empty or has timed out: disconnect, cancel all timers, and keep what is left."""
+
+    def take_ready(self, message: Message | None) -> Sequence[str]:
+        """The kinds of the observations that have begun to wait for a connection since the last call.
+
+        Called after each message, and with None after each timer.
+        """
+        return [message.observation.kind] if isinstance(message, Observed) else []
 
     def backlog(self) -> Backlog:
         """Called after every handler while awake, so it must be cheap."""
@@ -148,11 +155,7 @@ class DutyCycle(Node, Holder):
 
     def on_message(self, ctx: Context, sender: Address, message: Message) -> None:
         self.node.on_message(ctx, sender, message)
-        if isinstance(message, Observed) and self._state not in (_State.CONNECTING, _State.SENDING):
-            self._batched += 1
-            self._observed_s = ctx.now
-            if self._batched >= self._config.batch or message.observation.kind in self._config.wake_on:
-                self._cause = self._cause or "observation"
+        self._add_to_batch(ctx, self.node.take_ready(message))
         self._follow(ctx)
 
     def in_memory(self) -> Iterable[Holding]:
@@ -175,7 +178,17 @@ class DutyCycle(Node, Holder):
             self._complete_last_batch(ctx)
         else:
             self.node.on_timer(ctx, timer)
+            self._add_to_batch(ctx, self.node.take_ready(None))
         self._follow(ctx)
+
+    def _add_to_batch(self, ctx: Context, kinds: Sequence[str]) -> None:
+        if self._state in (_State.CONNECTING, _State.SENDING):
+            return
+        for kind in kinds:
+            self._batched += 1
+            self._observed_s = ctx.now
+            if self._batched >= self._config.batch or kind in self._config.wake_on:
+                self._cause = self._cause or "observation"
 
     def _complete_last_batch(self, ctx: Context) -> None:
         """Send the incomplete last batch at the time when running sensors would have filled it."""

@@ -105,6 +105,8 @@ class Unconfirmed(Dissemination):
 
 class UnconfirmedNode(DisseminationNode):
     protocol = Protocol("unconfirmed", Uplink)
+    connects_first = True
+    """It sends every observation, and a full queue then discards single values instead of whole frames."""
     _dissemination: Unconfirmed
 
     def in_memory(self) -> Iterator[Holding]:

@@ -319,6 +319,19 @@ def test_a_sleeper_connects_only_after_its_own_work(run):
     assert result.summary.row["scheduled_ratio"] == 1
 
 
+@pytest.mark.parametrize("sleep", [True, {"batch": 4}])
+def test_a_sleeper_works_through_its_queue_whether_it_is_connected_or_not(run, sleep):
+    keys = {
+        "sensor": [{"kind": kind, "payload_bytes": 100, "period_s": 300} for kind in ("a", "b", "c")],
+        "device": [SLEEPER["device"][0] | {"sleep": sleep}],
+        "deadline_s": 700,
+    }
+    result = run(SLEEPER, keys=keys, at="sensor", work_s=2, result_to="hub")
+    made_s = {record["id"]: record["t"] for record in events(result, "generated")}
+    assert {round(record["t"] - made_s[record["id"]], 2) for record in events(result, "worked")} == {2, 4, 6}
+    assert result.summary.row["scheduled_ratio"] == 1
+
+
 def test_a_sleeper_stays_awake_for_its_result_only_if_it_needs_it(run):
     def awake_s(**options):
         result = run(SLEEPER, at="hub", **options)

@@ -295,9 +295,16 @@ class Experiment(msgspec.Struct, frozen=True, dict=True):
         *,
         linger_round_trips: float = 0,
         spread_s: float = 0,
+        extra_timeout_s: float = 0,
     ) -> NodePlan:
-        """Like `node`, for a sleeping device. The options are those of `SleepConfig`."""
+        """Like `node`, for a sleeping device. The options are those of `SleepConfig`.
+
+        `extra_timeout_s` lengthens the timeout, unless the spec sets that.
+        """
         config = self.sleep[device]
+        sleep = self.topology.network.device(device).sleep
+        if extra_timeout_s and sleep and not sleep.timeout_s:
+            config = replace(config, timeout_s=config.timeout_s + extra_timeout_s)
         config = replace(config, linger_s=linger_round_trips * config.linger_s, spread_s=spread_s)
         return self.node(partial(DutyCycle, make, config))
 

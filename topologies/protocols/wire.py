@@ -14,7 +14,7 @@ import msgspec
 from msgspec import inspect
 from msgspec.structs import astuple
 
-from edge.observation import Observation
+from edge.observation import Observation, observations_in
 from underlay.messages import FRAME_BYTES_MAX, Message, Protocol
 
 DATAGRAM_BYTES_MAX = 65_507
@@ -85,7 +85,7 @@ class Codec:
         if kind.untyped:
             received, _ = self.incoming(twin)
             _check_unchanged(message, received)
-        observations = list(_observations(twin)) if kind.observations else []
+        observations = list(observations_in(twin)) if kind.observations else []
         return twin, observations
 
     def is_opaque(self, message: Message) -> bool:
@@ -97,7 +97,7 @@ class Codec:
         kind, device_class, decoder = self._incoming[type(twin)]
         values = decoder.decode(_encode(astuple(twin)))
         message = device_class(**dict(zip(device_class.__struct_fields__, values, strict=True)))
-        observations = list(_observations(twin)) if kind.observations else []
+        observations = list(observations_in(twin)) if kind.observations else []
         return message, observations
 
 
@@ -204,23 +204,6 @@ def _inner_types(kind: inspect.Type) -> list[inspect.Type]:
 def _decoder(message: type[Message], *, tagged: bool = False) -> msgspec.msgpack.Decoder[Any]:
     types = tuple(field.type for field in msgspec.structs.fields(message))
     return msgspec.msgpack.Decoder(message if tagged else tuple[types])  # type: ignore[valid-type]
-
-
-def _observations(value: object) -> Iterator[Observation]:
-    if isinstance(value, Observation):
-        yield value
-        return
-    parts: Any = ()
-    if isinstance(value, msgspec.Struct):
-        parts = astuple(value)
-    elif isinstance(value, dict):
-        parts = value.values()
-    elif isinstance(value, list | tuple | set | frozenset):
-        parts = value
-    elif hasattr(value, "__dataclass_fields__"):
-        parts = [getattr(value, name) for name in value.__dataclass_fields__]
-    for part in parts:
-        yield from _observations(part)
 
 
 def _check_unchanged(sent: Message, received: Message) -> None:

@@ -195,7 +195,7 @@ class DeviceMeter:
     def awake_times_s(self, read: Read) -> tuple[float, float, float]:
         """Split the board's awake time into running, booting, and sensing while offline.
 
-        Running includes the waits for the radio, and the work of `offload`.
+        Running includes the waits for the radio, and the work on observations.
         """
         on_s = read(self.on)
         one_boot_s = self.power.board.boot_s
@@ -208,6 +208,10 @@ class DeviceMeter:
         boot_s = min(one_boot_s * read(self._boots), on_s - running_s)
         sensing_s = min(read(self._offline_sensing_s), on_s - running_s - boot_s)
         return running_s, boot_s, sensing_s
+
+    def work_s(self, read: Read) -> float:
+        """How long the board has worked on observations."""
+        return read(self._offline_work_s)
 
     @property
     def wireless_media(self) -> list[str]:

@@ -11,7 +11,7 @@ A *pair* is one observation and one subscriber. A `Case` is a pair that was gene
 
 from __future__ import annotations
 
-from bisect import bisect_right
+from bisect import bisect_left, bisect_right
 from collections.abc import Callable
 from math import inf
 from operator import attrgetter
@@ -70,12 +70,10 @@ class SleepCauses:
         """
         if case.source not in self._trace.schedule.sleepers:
             return explain(case)
-        worker, result_to = self._trace.schedule.work_routes.get(case.source, ("", ""))
-        if worker == case.source:  # It works first, and connects only to send the result.
-            worked_s = self._trace.worked_s.get(case.id, inf)
-            if result_to == worker or worked_s - case.made_s > self._journeys.deadline_s / 2:
-                return explain(case)
-            case = case._replace(made_s=worked_s)
+        ready_s = self._ready_s(case)
+        if ready_s - case.made_s > self._journeys.deadline_s / 2:
+            return explain(case)
+        case = case._replace(made_s=ready_s)
         fate, finding, place = self._of_sleeper(case, explain)
         attempts = self._trace.sleep.connections[case.source]
         index = bisect_right(attempts, case.made_s, key=attrgetter("slept_s"))
@@ -85,6 +83,24 @@ class SleepCauses:
             if first.backoff_s and first.slept_s < case.arrived_s:
                 finding = self._failure(case, first)
         return fate, finding, place
+
+    def _ready_s(self, case: Case) -> float:
+        """When an observation began to wait for a connection, after any work on it. inf if it never did."""
+        trace = self._trace
+        worker, result_to = trace.schedule.work_routes.get(case.source, ("", ""))
+        if worker == case.source:
+            return inf if result_to == worker else trace.worked_s.get(case.id, inf)
+        track = trace.sightings.tracks.get(case.id)
+        if track is None:
+            return case.made_s
+        if case.source in track.held_s:
+            sent_s = track.reached_s[case.source] + track.held_s[case.source]
+            return sent_s if case.id in trace.worked_s else case.made_s
+        finished_on, finished_s = trace.finished.get(case.id, ("", inf))
+        connections = trace.sleep.connections[case.source]
+        index = bisect_left(connections, case.made_s, key=_WOKE)
+        woke_s = connections[index].woke_s if index < len(connections) else inf
+        return inf if finished_on == case.source and finished_s < woke_s else case.made_s
 
     def _of_sleeper(self, case: Case, explain: Explain) -> Outcome:
         """Decide whether a sleeper's wait or the network is to blame for a miss.

@@ -38,7 +38,7 @@ class DeliveryRecords(Topic):
     finished: dict[str, tuple[str, float]] = field(default_factory=dict)
     """Where and when a protocol finished each observation that had not reached the sink by then."""
     worked_s: dict[str, float] = field(default_factory=dict)
-    """When the worker of `offload` had first processed each observation."""
+    """When the worker of `offload`, or a sleeper's own protocol, had first worked on each observation."""
     last_arrival: dict[str, tuple[str, float]] = field(default_factory=dict)
     """The gateway and time of the last arrival at the sink."""
     hops: dict[str, int] = field(default_factory=dict)

@@ -53,6 +53,7 @@ from topologies.planning.gateways import sources_of
 from topologies.planning.sleep_state import keeps_connection, usual_sleep_s
 from topologies.planning.timing.idle import IdleScale, idle_scale_of
 from topologies.planning.timing.pace import PACKET_BYTES, Pace, paces
+from topologies.planning.timing.sleep import stream_byte_s
 from topologies.spec.architectures.star import KEEPALIVE_S_MAX, SESSION_EXPIRY_S, StarOptions
 from underlay.encryption import FULL_FLIGHTS_BYTES, ClientTls
 from underlay.errors import InputError
@@ -92,8 +93,6 @@ KEPT_LINGER_S = 0.05
 """Lets TCP's delayed acknowledgement of the broker's last answer leave."""
 HANDSHAKE_PAUSES = 40
 """TCP repeats each packet of the handshakes several times while the first copy waits out a pause."""
-TRANSFER_SLOWDOWN = 3
-"""Allows for TCP's headers and retransmissions."""
 _PLACEHOLDER = "(?!^birdhouse(/|$))[^/]+"
 """A topic that starts with `{device}` must not claim the messages under our prefix."""
 _EXPIRY_S_MAX = 10**9
@@ -383,7 +382,7 @@ class _Clients:
             timeout_s = max(timeout_s, self._handshake_s(device)) + self._tls_s(device, pace)
             timeout_s += self.session(device).reply_timeout_s  # A kept connection may turn out to be dead.
         if self._largest_bytes[device] > SEGMENT_BYTES_MAX:
-            byte_s = TRANSFER_SLOWDOWN * byte_s + pace.round_trip_s / SEGMENT_BYTES_MAX
+            byte_s = stream_byte_s(byte_s, pace.round_trip_s)
         linger_s = self._linger_s(device, round_trip_s=config.linger_s)
         return msgspec.structs.replace(config, timeout_s=timeout_s, byte_s=byte_s, linger_s=linger_s)
 

@@ -18,6 +18,7 @@ from underlay.links.link import LinkSpec
 from underlay.network import Device
 from underlay.paths.hops import hops_of
 from underlay.paths.routes import Router
+from underlay.paths.tcp import SEGMENT_BYTES_MAX
 
 TIMEOUT_S = 10.0
 """The shortest default timeout (an assumption). It allows three retries of TCP's SYN, or two of CoAP."""
@@ -26,6 +27,8 @@ _TIMEOUT_PACKETS = 3
 _PACKET_BYTES_MAX = 1100
 _BACKOFF_INTERVALS = 4
 _BACKOFF_TIMEOUTS = 10
+_TRANSFER_SLOWDOWN = 3
+"""Allows for TCP's headers and retransmissions."""
 
 
 def sleep_configs(
@@ -55,6 +58,11 @@ def sleep_configs(
             if kind not in kinds:
                 raise unknown("sensor kind", kind, kinds, "device.sleep.wake_on")
     return configs
+
+
+def stream_byte_s(byte_s: float, round_trip_s: float) -> float:
+    """The time that a sleeper allows for a byte over TCP, which may send one segment per round trip."""
+    return _TRANSFER_SLOWDOWN * byte_s + round_trip_s / SEGMENT_BYTES_MAX
 
 
 def _config(

@@ -21,6 +21,7 @@ from topologies.metrics.power.projection.retries import Retries
 from topologies.metrics.power.projection.steady_state import Span
 from topologies.metrics.records.trace_data import TraceData
 from topologies.workload import Rate, SensorWork, Transfer, Workload
+from underlay.power.energy_meter import during
 from underlay.support.accumulators import Tally
 
 Amounts = dict[Tally, float]
@@ -60,6 +61,7 @@ class Causes:
         self._forwarded = defaultdict[str, dict[Stream, None]](dict)
         self._transfers = defaultdict[tuple[str, Stream], list[tuple[Transfer, float]]](list)
         """By device and stream: the hops that the device is an end of, each with its sensor's rate by day."""
+        self._is_own_protocol = bool(trace.sightings.tracks)
         self._flooded = any(workload.flooded for workload in self._workloads.values())
         for source, workload in self._workloads.items():
             for sensor in workload.sensors:
@@ -82,16 +84,18 @@ class Causes:
         connections = self._connections(device) if meter.power.sleeps else None
         booted_s: list[Floats] = []
         boots_per_s = np.zeros(2)
+        measured_work_s = self._measured_work_s(device, spans)
         for source, kind in self._own(device):
             made_s = self._generation_times_s((source, kind))
             expected = self._rates((source, kind)) * self._made_ratio([(source, kind)], made_s, spans)
+            work_s = measured_work_s or work_time_s(self._workloads[device].work_s, kind)
             yield Cause(
                 role="sensing",
                 starts_s=made_s,
                 stops_s=made_s,
                 units=np.ones(len(made_s)),
                 expected=expected,
-                calculated=meter.one_observation(kind, work_time_s(self._workloads[device].work_s, kind)),
+                calculated=meter.one_observation(kind, work_s),
             )
             if connections:
                 # An observation needs a boot only if the device was asleep.
@@ -234,7 +238,10 @@ class Causes:
             made_s = cause.starts_s
             carrier = connections.carrying(made_s)
             sent_s = np.maximum(made_s, connections.woke_s[carrier])
-            yield cause._replace(starts_s=sent_s, stops_s=connections.done_s[carrier])
+            done_s = connections.done_s[carrier]
+            if self._is_own_protocol and connections.woke_s[0] == inf:
+                sent_s = done_s = made_s  # It never sends, so the run shows that they cost no traffic.
+            yield cause._replace(starts_s=sent_s, stops_s=done_s)
             ratios = connections.batching_ratios(made_s[_inside(made_s, spans)])
             scheduled += self._rates(stream)
             batched += self._rates(stream) * self._made_ratio([stream], made_s, spans) * ratios
@@ -243,6 +250,8 @@ class Causes:
         else:  # Nothing is observed by night, so the night's connections carry what the day has left.
             ratios = batched[0] / scheduled[0]
         planned = np.array(workload.connections) * ratios
+        if self._is_own_protocol:
+            planned = planned * self._sending_ratio(device, planned, connections, spans)
         medium = self._medium(device)
         calculated = energy.meters[device].one_connection(medium, workload.handshakes_s)
         calculated[energy.volumes.ip_bytes[device, medium]] = workload.handshakes_bytes
@@ -255,6 +264,31 @@ class Causes:
         is_retry = connections.reasons == "retry"
         yield connecting(~is_retry, expected=planned)
         yield connecting(is_retry, expected=None)
+
+    def _sending_ratio(
+        self, device: str, planned: Floats, connections: Connections, spans: Sequence[Span]
+    ) -> float:
+        """The share of the planned connections that a user's protocol needs. A filter needs few."""
+        observations_per_s = sum(self.observations_per_s(device))
+        if not observations_per_s:
+            return 1.0
+        expected = self._count_made(device, spans) * planned.sum() / observations_per_s
+        woke_s = connections.woke_s[connections.reasons != "retry"]
+        measured = _inside(woke_s, spans).sum()
+        # The ends of the window can cut off one connection.
+        return float(measured / expected) if measured < expected - 1 else 1.0
+
+    def _measured_work_s(self, device: str, spans: Sequence[Span]) -> float:
+        """The mean time that a sleeper's own protocol worked on an observation. No plan knows it."""
+        if not self._is_own_protocol:
+            return 0.0
+        work_s = self._trace.energy.meters[device].work_s(during(spans))
+        return work_s / max(1, self._count_made(device, spans))
+
+    def _count_made(self, device: str, spans: Sequence[Span]) -> int:
+        return sum(
+            int(_inside(self._generation_times_s(stream), spans).sum()) for stream in self._own(device)
+        )
 
     def _connections(self, device: str) -> Connections:
         # A stream with a rate of zero by night is made only in daylight.
