@@ -69,6 +69,9 @@ class SleepingNode(Node, Holder):
     def on_sleep(self, ctx: Context) -> None:
         """The backlog is empty or has timed out: disconnect, cancel all timers, and keep what is left."""
 
+    def on_network_off(self) -> None:
+        """The linger after `on_sleep` is over, so nothing can be sent."""
+
     def take_ready(self, message: Message | None) -> Sequence[str]:
         """The kinds of the observations that have begun to wait for a connection since the last call.
 
@@ -219,6 +222,7 @@ class DutyCycle(Node, Holder):
                 self._give_up(ctx)
             case _State.CLOSING if self._backoff_s:
                 ctx.set_awake(False)
+                self.node.on_network_off()
                 ctx.emit(Slept(self._backoff_s, self.node.backlog().observations))
                 self._cause = "retry"
                 self._enter(ctx, _State.WAITING, self._backoff_s)
@@ -226,6 +230,7 @@ class DutyCycle(Node, Holder):
                 self._send(ctx)
             case _State.CLOSING:
                 ctx.set_awake(False)
+                self.node.on_network_off()
                 ctx.emit(Slept())
                 self._state = _State.ASLEEP
 

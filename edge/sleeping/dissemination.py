@@ -88,6 +88,8 @@ class SleepingDissemination(SleepingNode):
         self._node = make()
         self.protocol = self._node.protocol  # type: ignore[misc]
         self._connected = False
+        self._network_up = False
+        """True while it is connected, and during the linger after that."""
         self._queue = DeviceQueue[Observed](queue_bytes)
         """The observations of a node that connects first."""
         self._held = HeldMessages(queue_bytes)
@@ -103,7 +105,10 @@ class SleepingDissemination(SleepingNode):
 
     def on_message(self, ctx: Context, sender: Address, message: Message) -> None:
         if not isinstance(message, Observed):
-            self._run(Purpose.OTHER, self._node.on_message, sender, message)
+            if self._network_up:
+                self._run(Purpose.OTHER, self._node.on_message, sender, message)
+            else:  # A class A radio also receives after a frame that left when the device already slept.
+                self._run_offline(Purpose.OTHER, "", self._node.on_message, sender, message)
         elif not self._node.connects_first:
             self._observe(sender, message)
         elif self._connected:
@@ -124,7 +129,7 @@ class SleepingDissemination(SleepingNode):
         self._run(Purpose.OTHER, self._node.on_peer_down, peer)
 
     def on_wake(self, ctx: Context) -> None:
-        self._connected = True
+        self._connected = self._network_up = True
         self._held.release(ctx)
         self._timers.start_postponed()
         self._run(Purpose.ANSWER, self._node.on_wake)
@@ -138,6 +143,9 @@ class SleepingDissemination(SleepingNode):
         self._connected = False
         if not self._timers.work:
             self._tracked.undecided.clear()
+
+    def on_network_off(self) -> None:
+        self._network_up = False
 
     def in_memory(self) -> Iterator[Holding]:
         yield Holding([*self._queue.ids(), *self._held.contents()])

@@ -133,3 +133,23 @@ def test_a_protocol_with_on_wake_gets_its_observations_after_it():
     device.tell(reading(1), reading(2))
     device.wait(2)
     assert sent(device) == [1, 2]
+
+
+def test_an_answer_leaves_at_once_during_the_linger_and_later_asks_for_a_connection():
+    class Echo(Dissemination):
+        def on_observation(self, ctx, observation):
+            ctx.send("sink", Data(observation))
+
+        def on_message(self, ctx, sender, message):
+            ctx.send(sender, message)
+
+    device = sleeper(Echo, linger_s=1)
+    device.tell(reading(1))
+    device.wait(2.5)
+    device.tell(Data(reading(2).observation))
+    assert sent(device) == [1, 2]
+    device.wait(10)
+    device.tell(Data(reading(3).observation))
+    assert sent(device) == []
+    device.wait(2)
+    assert (sent(device), len(device.events(Woke))) == ([3], 2)

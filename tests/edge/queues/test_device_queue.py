@@ -1,5 +1,6 @@
 """A device's queue has the same capacity in every architecture, and keeps what the releases wrote."""
 
+from pathlib import Path
 from random import Random
 from types import SimpleNamespace
 
@@ -23,6 +24,7 @@ from underlay.store import OrderedMap
 
 pytestmark = pytest.mark.experiment
 
+FLOODING = pytest.param(str(Path(__file__).parents[3] / "examples/flooding.py"), id="flooding")
 ARCHITECTURES = ["star", "caching", "gossip"]
 PHOTOGRAPHS = {"kind": "photograph", "period_s": 100, "payload_bytes": 4000}
 OUTAGE = {"kind": "link-down", "between": ["cam1", "hub"], "at_s": 0, "for_s": 1000}
@@ -145,7 +147,7 @@ def test_an_architectures_option_overrides_the_device(key, sleep, tmp_path):
     assert "device.queue_bytes" not in reason.keys
 
 
-@pytest.mark.parametrize("architecture", [*ARCHITECTURES, "unconfirmed", "retrying"])
+@pytest.mark.parametrize("architecture", [*ARCHITECTURES, "unconfirmed", "declaring", FLOODING])
 def test_every_sleeper_discards_the_same_observations(architecture, tmp_path):
     """The readings need two packets in some protocols. There is room for all five, and for one photograph."""
     sensors = [PHOTOGRAPHS, {"kind": "temperature", "period_s": 100, "payload_bytes": 1200}]
