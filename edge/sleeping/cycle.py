@@ -79,6 +79,10 @@ class SleepingNode(Node, Holder):
         """
         return [message.observation.kind] if isinstance(message, Observed) else []
 
+    def take_settled(self) -> int:
+        """How many observations have turned out to need no connection since the last call."""
+        return 0
+
     def backlog(self) -> Backlog:
         """Called after every handler while awake, so it must be cheap."""
         raise NotImplementedError
@@ -134,6 +138,8 @@ class DutyCycle(Node, Holder):
         """Why the next connection is due."""
         self._batched = 0
         """Observations that wait for the next connection."""
+        self._settled = 0
+        """Observations since the last connection that need none. They fill a batch too."""
         self._failures = 0
         self._observed_s = 0.0
         """When the last of the batched observations came."""
@@ -185,19 +191,21 @@ class DutyCycle(Node, Holder):
         self._follow(ctx)
 
     def _add_to_batch(self, ctx: Context, kinds: Sequence[str]) -> None:
-        if self._state in (_State.CONNECTING, _State.SENDING):
+        settled = self.node.take_settled()
+        if not (kinds or settled) or self._state in (_State.CONNECTING, _State.SENDING):
             return
-        for kind in kinds:
-            self._batched += 1
-            self._observed_s = ctx.now
-            if self._batched >= self._config.batch or kind in self._config.wake_on:
-                self._cause = self._cause or "observation"
+        self._batched += len(kinds)
+        self._settled += settled
+        self._observed_s = ctx.now
+        is_full = self._batched and self._batched + self._settled >= self._config.batch
+        if is_full or any(kind in self._config.wake_on for kind in kinds):
+            self._cause = self._cause or "observation"
 
     def _complete_last_batch(self, ctx: Context) -> None:
         """Send the incomplete last batch at the time when running sensors would have filled it."""
         if not self._batched:
             return
-        missing_observations = self._config.batch - self._batched
+        missing_observations = self._config.batch - self._batched - self._settled
         left_s = self._observed_s + missing_observations * self._config.period_s - ctx.now
         if left_s > 1e-3:
             ctx.set_timer(_Timer.STOP, left_s)
@@ -244,7 +252,7 @@ class DutyCycle(Node, Holder):
         self._close(ctx, round(backoff_s, 6))
 
     def _reset_batch(self) -> None:
-        self._batched = 0
+        self._batched = self._settled = 0
         self._cause = None
 
     def _send(self, ctx: Context) -> None:

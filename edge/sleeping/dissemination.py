@@ -37,6 +37,8 @@ class _TrackingContext:
         self.progress = 0
         self.undecided: dict[str, str] = {}
         """By id, the kinds of the observations that the protocol has not sent, finished or discarded."""
+        self.settled = 0
+        """How many it has finished or discarded without sending them, since `take_settled`."""
         self.begin(Purpose.OTHER, holds=False)
 
     def __getattr__(self, name: str) -> Any:
@@ -57,8 +59,9 @@ class _TrackingContext:
             self._ctx.send(peer, message)
 
     def emit(self, event: Event) -> None:
-        if isinstance(event, Finished | Discarded):
-            self.undecided.pop(event.id, None)
+        if isinstance(event, Finished | Discarded) and event.id in self.undecided:
+            del self.undecided[event.id]
+            self.settled += 1
         self._ctx.emit(event)
 
     def set_timer(self, key: Timer, delay_s: float) -> None:
@@ -154,6 +157,10 @@ class SleepingDissemination(SleepingNode):
     def take_ready(self, message: Message | None) -> Sequence[str]:
         ready, self._ready = self._ready, []
         return ready
+
+    def take_settled(self) -> int:
+        settled, self._tracked.settled = self._tracked.settled, 0
+        return settled
 
     def backlog(self) -> Backlog:
         count = self._tracked.declared

@@ -65,7 +65,7 @@ def test_held_messages_are_bounded_and_an_observation_counts_once():
     assert sent(device) == [2, 2, 3, 3]
 
 
-def test_observations_behind_a_held_message_fill_the_batch_but_finished_ones_do_not():
+def test_finished_observations_and_those_behind_a_held_message_fill_the_batch():
     class OneAtATime(Dissemination):
         def on_observation(self, ctx, observation):
             if observation.id.sequence == 1:
@@ -74,10 +74,27 @@ def test_observations_behind_a_held_message_fill_the_batch_but_finished_ones_do_
                 ctx.finish(observation.id)
 
     device = sleeper(OneAtATime, batch=3)
-    for number, expected in ((1, []), (2, []), (3, []), (4, [1])):
+    for number, expected in ((1, []), (2, []), (3, [1])):
         device.tell(reading(number))
         device.wait(10)
         assert sent(device) == expected
+
+
+def test_a_full_batch_connects_only_once_there_is_a_message():
+    class Alarm(Dissemination):
+        def on_observation(self, ctx, observation):
+            if observation.id.sequence in (5, 6):
+                ctx.send("sink", Data(observation))
+            else:
+                ctx.finish(observation.id)
+
+    device = sleeper(Alarm, batch=3)
+    departures = {}
+    for number in range(1, 13):
+        device.tell(reading(number))
+        device.wait(10)
+        departures |= dict.fromkeys(sent(device), number)
+    assert departures == {5: 5, 6: 8}
 
 
 def test_work_that_overlaps_is_paid_once():

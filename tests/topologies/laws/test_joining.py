@@ -84,12 +84,12 @@ def test_work_that_sends_nothing_never_joins_and_costs_as_much_as_offload(run, c
 
 
 @pytest.mark.parametrize("case", CASES, ids="-".join)
-def test_a_filter_joins_at_most_once_for_each_batch_that_it_sends(run, case):
+def test_a_filter_joins_at_most_once_for_each_message_and_each_batch(run, case):
     filtered = run(*case, work_s=0.5, every=5)
     batch = 3 if case[0] == "batch" else 1
     sent = count(filtered, "generated") - count(filtered, "finished")
-    assert 0 < count(filtered, "woke") <= -(-sent // batch)
-    assert count(filtered, "delivered") >= sent - (batch - 1)
+    assert 0 < count(filtered, "woke") <= min(sent, -(-count(filtered, "generated") // batch))
+    assert count(filtered, "delivered") == sent
 
 
 @pytest.mark.parametrize("kind", ["temperature", "motion"])
