@@ -49,7 +49,9 @@ def shaded_s(drawing):
 )
 def test_the_page_opens_with_the_network_and_the_chart_that_fits(tmp_path, records, run, title):
     text = page([write_run(tmp_path / "run", records, run)], tmp_path / "report.html")
-    assert re.findall(r"<figcaption><b>(.*?)</b>", text.partition("</header>")[0]) == ["The network", title]
+    time_lines = ["The Paxos store over time"] if run is WITH_STORE else []
+    captions = re.findall(r"<figcaption><b>(.*?)</b>", text.partition("</header>")[0])
+    assert captions == [*time_lines, "The network", title]
     assert text.count(f"<b>{title}</b>") == 1
     assert ("<h2>Latency and cost" in text) == (title != "Load")
 
