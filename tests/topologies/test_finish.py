@@ -43,6 +43,23 @@ class Mine(Dissemination):
     def on_timer(self, ctx, key):
         ctx.finish(key)
 """
+POLLING = """
+    def on_start(self, ctx):
+        self.held = []
+
+    def on_uplink(self, ctx, message):
+        if isinstance(message, Data):
+            ctx.finish(message.observation.id)
+        if self.held:
+            ctx.send("cam1", Data(self.held.pop(0)))
+
+    def on_command(self, ctx, message):
+        ctx.finish(message.observation.id)
+        ctx.send("hub", Poll())
+
+class Poll(Message):
+    pass
+"""
 AT_ONCE = "ctx.finish(observation.id)"
 FILTER = (
     "ctx.finish(observation.id) if observation.id.sequence % self.options.every"
@@ -263,6 +280,54 @@ def test_messages_that_a_sleeper_misses_are_counted(protocol, run):
     assert result.summary.by_kind["level"].ratio == 1
     (warning,) = (each for each in result.summary.diagnostics if each.code == "missed-by-sleepers")
     assert "next uplink" in warning.hint
+
+
+def run_commands(protocol, run, on_command, **radio):
+    """A class A device has one uplink in ten minutes, and polls again after each command that it gets."""
+    file = protocol(
+        f"{on_command} if ctx.device == 'hub' else ctx.send('hub', Data(observation))",
+        "self.on_uplink(ctx, message) if ctx.device == 'hub' else self.on_command(ctx, message)",
+    )
+    Path(file).write_text(Path(file).read_text() + POLLING)
+    return run(
+        file,
+        duration_s="1h",
+        deadline_s="20m",
+        network={"shape": "star", "birdhouses": 1, "relays": 0},
+        links={"radio": {"profile": "lorawan-sf7", "loss_ratio": 0, **radio}},
+        device=[{"devices": "cam*", "profile": "sensor-node", "sleep": True}],
+        sensor=[
+            {"kind": "level", "period_s": "10m"},
+            {"kind": "command", "devices": "hub", "payload_bytes": 4, "period_s": "2m"},
+        ],
+    )
+
+
+def test_a_downlink_that_the_duty_cycle_forbids_is_blamed_on_its_sender(protocol, run):
+    """An answer closes RX1 for 11 s, or RX2 for 25 s. Polls are 5 s apart, so the third finds both closed."""
+    result = run_commands(protocol, run, "self.held.append(observation)")
+    (warning,) = (each for each in result.summary.diagnostics if each.code == "missed-by-sleepers")
+    assert "the duty cycle of hub" in warning.message
+    assert "links.radio.duty_cycle_ratio" in warning.hint
+    reasons = {reason.cause: reason for reason in result.summary.ledger.reasons}
+    assert [reason.cause for reason in result.summary.ledger.reasons if reason.recorded] == ["window-barred"]
+    assert list(reasons["window-barred"].places) == ["hub"]
+    assert reasons["window-barred"].keys == (
+        "links.radio.duty_cycle_ratio",
+        "links.radio.duty_cycle_period_s",
+    )
+
+    unlimited = run_commands(protocol, run, "self.held.append(observation)", duty_cycle_ratio=1)
+    assert unlimited.summary.missed_by_sleepers == 0
+
+
+def test_a_downlink_that_meets_no_window_is_blamed_on_sleep(protocol, run):
+    result = run_commands(protocol, run, "ctx.send('cam1', Data(observation))")
+    (warning,) = (each for each in result.summary.diagnostics if each.code == "missed-by-sleepers")
+    assert "next uplink" in warning.hint
+    causes = {reason.cause for reason in result.summary.ledger.reasons}
+    assert "class-a" in causes
+    assert "window-barred" not in causes
 
 
 @pytest.mark.slow

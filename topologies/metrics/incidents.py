@@ -56,12 +56,25 @@ def idle_flows(flows: Flows | None) -> Iterator[Diagnostic]:
         yield rules.IDLE_FLOW(message, "Change its times, or lower warmup_s or deadline_s.", subjects=idle)
 
 
-def missed_by_sleepers(by_device: Mapping[str, int]) -> Iterator[Diagnostic]:
-    count = sum(by_device.values())
-    if count:
-        message = f"{counted(count, 'message')} never arrived, because the addressee was asleep"
-        hint = "Hold each until the next uplink, and send it as the answer (examples/commands.py)."
-        yield MISSED_BY_SLEEPERS(message, hint, subjects=list(by_device), magnitude=count)
+def missed_by_sleepers(trace: TraceData) -> Iterator[Diagnostic]:
+    """Report the messages that sleepers missed, with the advice for the more frequent cause."""
+    by_device = trace.sleep.missed_messages()
+    count = by_device.total()
+    if not count:
+        return
+    message = f"{counted(count, 'message')} never arrived, because the addressee was asleep"
+    hint = "Hold each until the next uplink, and send it as the answer (examples/commands.py)."
+    barred = trace.sleep.barred
+    if 2 * barred.total() > count:
+        senders = abridged_list(sorted({sender for sender, _ in barred}), 3)
+        _, channel = max(barred, key=barred.__getitem__)
+        table = trace.schedule.link_tables.get(channel, "links.radio")
+        message = (
+            f"{counted(count, 'message')} never arrived, mainly because the duty cycle of {senders} "
+            "allowed no downlink in the receive windows"
+        )
+        hint = f"Send fewer downlinks in a row, or see {table}.duty_cycle_ratio and duty_cycle_period_s."
+    yield MISSED_BY_SLEEPERS(message, hint, subjects=list(by_device), magnitude=count)
 
 
 def dead_letters(by_reason: Mapping[str, int]) -> Iterator[Diagnostic]:

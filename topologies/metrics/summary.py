@@ -373,7 +373,7 @@ def summary_of(trace: TraceData) -> Summary:
         *incidents.unstarted_groups(trace, in_storage),
         *analysis.accounts.resources.backlog_diagnostics(),
         *incidents.idle_flows(flows),
-        *incidents.missed_by_sleepers(trace.sleep.missed_messages()),
+        *incidents.missed_by_sleepers(trace),
         *assumed_repair(analysis),
     ]
     if trace.sightings.storm:

@@ -35,6 +35,9 @@ class AccessUsage(Event, frozen=True, tag="access-usage"):
     rx2_band_s: float | UnsetType = UNSET
     """The part of a LoRaWAN gateway's airtime in the band of RX2, which has its own duty cycle.
     It is omitted if there is none."""
+    barred: int | UnsetType = UNSET
+    """Downlinks to sleepers that were dropped after the duty cycle kept them out of a receive window.
+    It is omitted if there are none."""
 
 
 @dataclass(slots=True)
@@ -50,6 +53,7 @@ class AccessTally:
     airtime_s: float = 0.0
     sending_s: float = 0.0
     rx2_band_s: float = 0.0
+    barred: int = 0
 
     def to_usage(self, channel: str, sender: str) -> AccessUsage:
         return AccessUsage(
@@ -64,4 +68,5 @@ class AccessTally:
             packet_bytes=self.packet_bytes,
             sending_s=round(self.sending_s, 6),
             rx2_band_s=round(self.rx2_band_s, 9) or UNSET,
+            barred=self.barred or UNSET,
         )

@@ -18,7 +18,7 @@ from underlay.access.air import Air, Transmission
 from underlay.access.channel import ChannelBase
 from underlay.access.station import Packet, Station
 from underlay.event_queue import EventQueue
-from underlay.links.link import ASLEEP, LOST
+from underlay.links.link import ASLEEP, BARRED, LOST
 from underlay.radio.receive_windows import Window, WindowRules
 from underlay.radio.sleepers import Sleepers
 
@@ -122,7 +122,7 @@ class ClassADownlinks:
         held_packets = station.held.get(device)
         while held_packets and held_packets[0].wakeup != wakeup:
             packet = held_packets.popleft()
-            packet.missed = dict.fromkeys(packet.hearers, ASLEEP)
+            packet.missed = dict.fromkeys(packet.hearers, BARRED if packet.barred else ASLEEP)
             self._decide(station, packet)
 
     def _on_window(self, ends: tuple[Station, Station], openings: _WindowTimes) -> None:

@@ -46,7 +46,7 @@ from underlay.access.hop_air import HopAir, PlacedAir
 from underlay.access.measured_air import MeasuredAir
 from underlay.access.station import Decided, Packet, Process, Station
 from underlay.event_queue import EventQueue
-from underlay.links.link import ASLEEP, COLLIDED, CUT, LOST, QUEUE_FULL
+from underlay.links.link import ASLEEP, BARRED, COLLIDED, CUT, LOST, QUEUE_FULL
 from underlay.links.spec import LinkSpec
 from underlay.network import Channel
 from underlay.radio.access_rules import SILENCE_JITTER_RATIO, Csma
@@ -613,18 +613,20 @@ class ContendedChannel(ChannelBase):
         frame = self._frame(gateway, packet, payload_bytes + spec.overhead_bytes)
         # A window without a band of its own shares the duty cycle of the gateway's other frames.
         if window.duty_cycle_ratio is None:
-            is_free = gateway.process is None and gateway.ready_s <= now_s
-            if not is_free:
+            is_pausing = gateway.ready_s > now_s
+            if gateway.process is not None and not is_pausing:
                 return False
-            return not self._period_s or self._try_charge(frame)
-        if gateway.process is not None and self._period_s:  # It is in the middle of another packet.
+            allowed = not is_pausing and (not self._period_s or self._try_charge(frame))
+        elif gateway.process is not None and self._period_s:  # It is in the middle of another packet.
             return False
-        airtime_s = frame.end_s - now_s
-        ratio = max(window.duty_cycle_ratio, self.duty_cycle_ratio)
-        if gateway.rx2_duty.earliest_s(now_s, airtime_s, ratio, self._period_s) > now_s:
-            return False
-        gateway.rx2_duty.charge(now_s, airtime_s, ratio, self._period_s)
-        return True
+        else:
+            airtime_s = frame.end_s - now_s
+            ratio = max(window.duty_cycle_ratio, self.duty_cycle_ratio)
+            allowed = gateway.rx2_duty.earliest_s(now_s, airtime_s, ratio, self._period_s) <= now_s
+            if allowed:
+                gateway.rx2_duty.charge(now_s, airtime_s, ratio, self._period_s)
+        packet.barred = not allowed
+        return allowed
 
     def _serve_downlink(self, station: Station, packet: Packet) -> Process:
         more_fragments = yield from self._send_next(station, packet)
@@ -673,8 +675,10 @@ class ContendedChannel(ChannelBase):
             arrives = fate >= 0.0
             if arrives or fate not in (CUT, QUEUE_FULL):
                 unsent = False
-            if arrives or fate not in (CUT, ASLEEP):
+            if arrives or fate not in (CUT, ASLEEP, BARRED):
                 addressees.append(hearer)
+            if fate == BARRED:
+                self._tallies[station.name].barred += 1
             if not arrives and fate in (LOST, COLLIDED):
                 self._count_lost(station.name, hearer)
         if not unsent:

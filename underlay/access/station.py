@@ -13,7 +13,7 @@ from underlay.links.spec import LinkSpec
 from underlay.radio.receive_windows import Window
 
 Decided = Callable[[dict[str, float]], None]
-"""Called with each addressee's arrival time, or `LOST`, `COLLIDED`, `QUEUE_FULL`, `CUT` or `ASLEEP`."""
+"""Called with each addressee's arrival time, or a negative fate such as `LOST`."""
 Process = Generator[float, None, None]
 
 
@@ -42,6 +42,8 @@ class Packet(msgspec.Struct):
     """The class A target's count of wake-ups at the time when the packet was queued."""
     window: Window | None = None
     """The receive window of its class A target in which its current frame is sent."""
+    barred: bool = False
+    """Whether its sender's duty cycle has kept its next frame out of a receive window."""
 
 
 @dataclass(slots=True)

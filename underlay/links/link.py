@@ -23,8 +23,8 @@ from underlay.links.loss import LossProcess, loss_process
 from underlay.links.spec import LINK_KEYS, LOSS_KEYS, WHOLE_LINK_KEYS, Key, LinkSpec, without_replaced
 
 __all__ = [
-    "ASLEEP", "COLLIDED", "CUT", "LINK_KEYS", "LOSS_KEYS", "LOST", "QUEUE_FULL", "WHOLE_LINK_KEYS",
-    "Key", "LinkModel", "LinkSpec", "LossProcess", "SendQueue", "without_replaced",
+    "ASLEEP", "BARRED", "COLLIDED", "CUT", "LINK_KEYS", "LOSS_KEYS", "LOST", "QUEUE_FULL",
+    "WHOLE_LINK_KEYS", "Key", "LinkModel", "LinkSpec", "LossProcess", "SendQueue", "without_replaced",
 ]  # fmt: skip
 
 LOST = -1.0
@@ -37,6 +37,8 @@ COLLIDED = -4.0
 """In place of an arrival time: the packet collided, or never got access to the busy channel."""
 ASLEEP = -5.0
 """In place of an arrival time: the device was asleep. That counts neither as lost nor as cut."""
+BARRED = -6.0
+"""Like `ASLEEP`, but the packet missed a class A receive window because of its sender's duty cycle."""
 
 
 def split_airtime_s(spec: LinkSpec, size_bytes: int, airtime_s: float, ratio: float) -> list[float]:

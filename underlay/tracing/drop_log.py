@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable
 
-from underlay.links.link import ASLEEP, COLLIDED, CUT, LOST, QUEUE_FULL
+from underlay.links.link import ASLEEP, BARRED, COLLIDED, CUT, LOST, QUEUE_FULL
 from underlay.tracing.drops import DropReason, ObservationsDropped
 from underlay.tracing.trace import Event
 
@@ -27,6 +27,7 @@ _REASONS: dict[float, DropReason] = {
     CUT: "cut",
     COLLIDED: "collision",
     ASLEEP: "asleep",
+    BARRED: "window-barred",
 }
 
 

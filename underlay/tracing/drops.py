@@ -10,7 +10,15 @@ from typing import Literal
 from underlay.tracing.trace import Event
 
 HopReason = Literal[
-    "loss", "collision", "queue-full", "duty-cycle", "cut", "out-of-range", "corrupted", "nat"
+    "loss",
+    "collision",
+    "queue-full",
+    "duty-cycle",
+    "cut",
+    "out-of-range",
+    "corrupted",
+    "nat",
+    "window-barred",
 ]
 DeviceReason = Literal[
     "down", "asleep", "no-route", "receive-buffer", "crash", "stream-reset", "message-fault"
@@ -36,6 +44,7 @@ class ObservationsDropped(Event, frozen=True, omit_defaults=True, tag="observati
     reason: DropReason
     """`duty-cycle`: the queue of a sender with a duty cycle was full. `down` and `asleep` describe `peer`, or
     without one the device. `crash`: the message was waiting in the device when that or its process stopped.
+    `window-barred`: the sender's duty cycle kept it out of a class A receive window, and `peer` then slept.
     If a LoRaWAN gateway missed a frame, another that was down or cut off has the reason for which it would
     have missed the frame too, if there is one.
     """

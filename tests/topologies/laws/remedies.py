@@ -170,6 +170,7 @@ REMEDIES = {
     **dict.fromkeys(("collisions", "busy-channel", "hidden-terminals"), _ideal_turns),
     "nat": _link(nat=False),
     "class-a": _always_listening,
+    "window-barred": _link(duty_cycle_ratio=1),
     "listen-window": _device(listen_ratio=1),
     **dict.fromkeys(("sleep-batch", "sleep-schedule", "waking", "backoff", "asleep"), _device(sleep=False)),
     "link-queue": _link(queue_bytes=PLENTY),

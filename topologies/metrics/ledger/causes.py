@@ -50,6 +50,10 @@ CAUSES: dict[str, Wording] = {
     "class-a": Wording(
         "{} slept, and could receive only one frame after each of its own", "sleeping class A radio"
     ),
+    "window-barred": Wording(
+        "the duty cycle of {} allowed no downlink in the receive windows (duty_cycle_ratio)",
+        "downlink duty cycle of {}",
+    ),
     "listen-window": Wording("frames had to wait for the next listen window of {}", "listen windows"),
     "sleep-batch": Wording("{} slept until a batch was full", "batching during sleep"),
     "sleep-schedule": Wording("{} slept until the next scheduled connection", "sleep schedule"),

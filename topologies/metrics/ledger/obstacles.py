@@ -186,10 +186,14 @@ class Obstacles:
         medium = self._routes.reachability.media[hop]
         if overflow.behind or not medium.duty_cycle_period_s or medium.duty_cycle_ratio == 1:
             return overflow
+        return overflow._replace(behind=self.duty_cycle("duty-cycle", hop))
+
+    def duty_cycle(self, cause: str, hop: Pair) -> Finding:
+        """A finding that names the hop's sender and the keys of its duty cycle."""
         sender, _ = hop
-        table = self._routes.resources.table_of(medium)
+        table = self._routes.resources.table_of(self._routes.reachability.media[hop])
         keys = f"{table}.duty_cycle_ratio", f"{table}.duty_cycle_period_s"
-        return overflow._replace(behind=Finding("duty-cycle", sender, keys=keys, devices=(sender,)))
+        return Finding(cause, sender, keys=keys, devices=(sender,))
 
     def nat(self, case: Case, route: Route, until_s: float) -> DelayClaim | None:
         """Claim the wait since a NAT on the route dropped a packet between two of the route's hosts.

@@ -196,6 +196,8 @@ class Undelivered:
                 return self._obstacles.nat_on(hop)
             case "duty-cycle":
                 return self._obstacles.over_budget(hop, drop.t_s)
+            case "window-barred":
+                return self._obstacles.duty_cycle("window-barred", hop)
             case "queue-full":
                 return self._obstacles.full_queue(hop, drop.t_s, drop.t_s)
         return None

@@ -28,6 +28,8 @@ class SleepRecords:
 
     def __init__(self) -> None:
         self.connections: defaultdict[str, list[Connection]] = defaultdict(list)
+        self.barred = Counter[tuple[str, str]]()
+        """By sender and channel, the downlinks that were dropped after a duty cycle barred their window."""
         self._unreceived = Counter[str]()
         self._sent_while_asleep = Counter[str]()
 
@@ -45,6 +47,11 @@ class SleepRecords:
     @reads("sleeper-received")
     def _on_received(self, record: Record) -> None:
         self._unreceived[record["device"]] -= 1
+
+    @reads("access-usage")
+    def _on_access_usage(self, record: Record) -> None:
+        if "barred" in record:
+            self.barred[record["source"], record["channel"]] += record["barred"]
 
     @reads("woke")
     def _on_woke(self, record: Record) -> None:

@@ -16,7 +16,7 @@ from typing import BinaryIO
 
 from underlay.emulation.ether.hops import Media, Outcome, Tap
 from underlay.kernel.dilation import monotonic, unix_s
-from underlay.links.link import ASLEEP, COLLIDED, CUT, LOST, QUEUE_FULL
+from underlay.links.link import ASLEEP, BARRED, COLLIDED, CUT, LOST, QUEUE_FULL
 from underlay.run_files import BEFORE_THE_CLOCK, capture_files
 
 FLUSH_BYTES = 1 << 18
@@ -136,6 +136,7 @@ _REASONS = {
     QUEUE_FULL: "queue full",
     CUT: "cut by a fault",
     ASLEEP: "asleep",
+    BARRED: "no duty cycle left for the receive window",
 }
 
 # Block types.
