@@ -87,6 +87,14 @@ def means(field: Sequence[Contender], figure: Criterion) -> str:
     return span([rank.mean for rank in ranked(field, figure)], figure)
 
 
+def mean_of_each(field: Sequence[Contender], figure: Criterion) -> list[str]:
+    """The distinct means and who has them, the best first: `100 % in star and gossip`, `80 % in caching`."""
+    names: dict[str, list[str]] = {}
+    for rank in ranked(field, figure):
+        names.setdefault(figure.format(rank.mean), []).append(rank.name)
+    return [f"{amount} in {listed(its_names, len(its_names))}" for amount, its_names in names.items()]
+
+
 def sentence(clause: str) -> str:
     """Capitalize a clause and add a full stop. A leading spec key or setting keeps its case.
 

@@ -44,7 +44,7 @@ from topologies.reporting.answer.phrases import (
     sentence,
 )
 from topologies.reporting.answer.programs import are_plain, chosen_result, doubts, interruption, plain_answer
-from topologies.reporting.answer.result import rate_of_all, result_clauses
+from topologies.reporting.answer.result import result_clauses, unranked_result
 from topologies.reporting.answer.store import store_clauses
 from topologies.reporting.answer.sweep import trend_keys
 from topologies.reporting.answer.viewers import viewer_clauses
@@ -181,7 +181,7 @@ def _news(headline: Headline, rows: Sequence[RunRow]) -> list[str]:
     if not headline.ranks:
         return [*news, _nothing_measured(headline, victims)]
     objections = list(scope.objections([run for run in rows if run.k == victims]))
-    result = [rate_of_all(headline)] if objections else list(result_clauses(headline))
+    result = [unranked_result(headline)] if objections else list(result_clauses(headline))
     if victims:
         result[0] = f"with {_victims(headline)} down, {result[0]}"
     has_trend = bool(trend_keys(headline)) and not objections
