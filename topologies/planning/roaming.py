@@ -61,7 +61,14 @@ def cells_of(spec: Spec, topology: Topology) -> Cells | None:
     if settings is None:
         return None
     stations = dict.fromkeys(topology.devices(settings.devices, "roaming.devices"))
-    access_points = dict.fromkeys(topology.devices(settings.access_points, "roaming.access_points"))
+    patterns = topology.relays if settings.access_points is None else settings.access_points
+    access_points = dict.fromkeys(topology.devices(patterns, "roaming.access_points"))
+    if not access_points:
+        raise InputError(
+            "there is no access point",
+            key="roaming.access_points",
+            hint="name them, or add relays, which are the default",
+        )
     controller = None
     if settings.controller is not False:
         name = "hub" if settings.controller is True else settings.controller

@@ -265,3 +265,27 @@ def test_a_programs_tcp_connection_survives_handovers_and_the_controller(tmp_pat
             control.inject(Crash(dead), name)
             await_(lambda interface=interface: log.read_text().endswith(f"{interface}\n"))
             control.inject(Restart(dead), name)
+
+
+def test_the_default_access_points_are_the_relays_whatever_their_names(tmp_path):
+    spec = {
+        "duration_s": 30,
+        "network": {"shape": "custom", "hub": "proxy", "relays": ["fog1", "fog2"]},
+        "link": [{"between": [name, "proxy"], "profile": "ethernet-100m"} for name in ("fog1", "fog2")],
+        "channel": [
+            {
+                "name": "air",
+                "profile": "wifi-good",
+                "members": ["phone", "fog1", "fog2"],
+                "signal": {"exponent": 3.5},
+            }
+        ],
+        "device": [
+            {"devices": "phone", "track": [[0, 0, 0], [20, 100, 0]]},
+            {"devices": "fog1", "position_m": [0, 0]},
+            {"devices": "fog2", "position_m": [80, 0]},
+        ],
+        "roaming": {"devices": "phone"},
+    }
+    result = topologies.run(spec, "star", fabric="simulation", out=tmp_path / "run", report=False)
+    assert [handover.target for handover in result.summary.roaming.stations["phone"].handovers] == ["fog2"]

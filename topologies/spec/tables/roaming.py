@@ -14,8 +14,8 @@ class RoamingSettings(Table, frozen=True, kw_only=True):
 
     devices: Globs
     """The roaming devices. They may use only channels with `signal`."""
-    access_points: Globs = "relay*"
-    """The devices among which the stations choose, as names or patterns."""
+    access_points: Globs | None = None
+    """The devices among which the stations choose, as names or patterns. The default is all relays."""
     controller: str | bool = "hub"
     """The device that steers the stations. With `false`, each stays until its link breaks."""
     baseline: bool = False
