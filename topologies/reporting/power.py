@@ -237,4 +237,9 @@ def monthly_data_label(summaries: Sequence[Summary]) -> str | None:
     have_sims = [bool(run.energy.sims) for run in summaries]
     if not (any(have_sims) and is_about_months(summaries)):
         return None
-    return "monthly data per SIM" if all(have_sims) else Cost.mb_per_month.label
+    label = "monthly data per SIM" if all(have_sims) else Cost.mb_per_month.label
+    return f"mean {label}" if any(map(_sims_differ, summaries)) else label
+
+
+def _sims_differ(run: Summary) -> bool:
+    return len({run.energy.by_device[name].mb_per_month for name in run.energy.sims}) > 1

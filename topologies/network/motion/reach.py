@@ -347,7 +347,9 @@ def motion_diagnostics(
     motionless = [name for name, track in moving.items() if not track.length_m(spec.duration_s)]
     if motionless:
         yield rules.MOTION_IGNORED(
-            "the track lies outside the run", "Adjust track.start_s.", subjects=motionless
+            "the track does not move during the run",
+            "Raise duration_s, or adjust the track's times or track.start_s.",
+            subjects=motionless,
         )
     for name, share in _cut_off_shares(network, names, spec):
         if name not in unheard:

@@ -163,3 +163,11 @@ def test_a_device_with_a_satellite_link_counts_only_that_one(tmp_path):
 def test_the_table_shows_the_monthly_data_of_a_site_on_mains_power(tmp_path):
     result = simulate(site({"devices": "buoy", "profile": "laptop"}), tmp_path / "a")
     assert "monthly data per SIM" in screen_text(result)
+    assert "mean monthly data" not in screen_text(result)
+
+
+def test_the_monthly_data_of_unequal_sims_is_called_a_mean(tmp_path):
+    spec = site({"devices": "buoy", "profile": "laptop"})
+    spec["link"].append({"between": ["float", "shore"], "profile": "leo", "loss_ratio": 0})
+    spec["sensor"].append({"kind": "level", "period_s": "10m", "devices": "float"})
+    assert "mean monthly data per SIM" in screen_text(simulate(spec, tmp_path / "a"))

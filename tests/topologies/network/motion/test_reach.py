@@ -110,3 +110,9 @@ def test_a_run_is_silent_out_of_range_and_its_report_draws_the_way(spec, tmp_pat
 def test_an_impossible_channel_is_refused(key, value, problem):
     with pytest.raises(InputError, match=problem):
         build_topology(parse_spec(SPEC, [(key, value)]))
+
+
+def test_check_warns_of_a_track_that_rests_until_after_the_run(spec):
+    track = [[0, 20, 0], [9000, 20, 0], [9100, 50, 0]]
+    warning = diagnostics_by_code(spec, {"device.2.track": track})["motion-ignored"]
+    assert "does not move during the run" in warning.message
