@@ -345,15 +345,15 @@ class Cost(Section, title="Cost"):
     """Payload transmissions / delivered pairs − 1. Each chunk counts, so compare within a protocol.
     It can be negative if values share a frame."""
     byte_redundancy = Figure("traffic.byte_redundancy", NUMBER, "less", "extra sends per payload byte")
-    """Payload bytes on air / bytes of delivered observations − 1.
-    It can be negative if values share a frame."""
+    """Payload bytes on air / bytes of delivered observations − 1. Like `redundancy`, it leaves out those
+    that were finished without leaving their source. It can be negative if values share a frame."""
     last_hop_max = Figure("traffic.last_hop_max", COUNT, "less")
     """The most overlay hops to any receiver, if the protocol counts them."""
     load_max_over_mean = Figure("load.max_over_mean", NUMBER, "less", "busiest sender, times the mean")
     """The bytes that the busiest device transmitted, as a multiple of the mean."""
     load_gini = Figure("load.gini", NUMBER, "less")
     """The Gini coefficient of the bytes that the devices transmitted: 0 if even."""
-    energy_mean_j = Figure("energy.all.mean_j", JOULES, "less", "energy per device")
+    energy_mean_j = Figure("energy.all.mean_j", JOULES, "less", "energy per device, mains included")
     """The mean energy of the devices that have a radio or a battery, boards included."""
     energy_jain = Figure("energy.all.jain", NUMBER, "more")
     """Jain's fairness index of that energy: 1 if even."""

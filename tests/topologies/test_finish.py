@@ -8,6 +8,7 @@ import tomli_w
 
 import birdhouse
 from topologies.checks.diagnose import diagnose
+from topologies.formats import battery_life, percent
 from topologies.planning.building import build_experiment
 from topologies.protocols.guard import ProtocolFailed
 from topologies.ranking.contenders import RunRow
@@ -339,3 +340,41 @@ def test_a_held_command_waits_for_half_a_period(tmp_path):
     assert statistics.fmean(waits_s) == pytest.approx(150, rel=0.1)
     assert result.summary.missed_by_sleepers == 0
     assert all(expectation.met for expectation in result.summary.expectations)
+
+
+def test_those_that_cannot_be_ranked_get_their_rates_and_battery_lives(protocol, run):
+    device = [{"devices": "cam*", "profile": "esp32", "sleep": True, "battery_mah": 500}]
+    keys = {"duration_s": 3600, "sensor": [{"kind": "temperature", "period_s": 60}], "device": device}
+    local = run(protocol("ctx.set_timer(observation.id, 0.1)"), deadline_s=30, **keys)
+    star = run("star", deadline_s=30, fault=[{"kind": "crash", "device": "sink", "at_s": 3400}], **keys)
+    lives = [battery_life(result.summary.row["lifetime_s"]) for result in (local, star)]
+    rows = [
+        RunRow(name, {}, 1, 1.0, result.summary.row) for name, result in (("mine", local), ("star", star))
+    ]
+    text = " ".join(answer(rows))
+    assert "cannot be ranked against star" in text
+    assert f"on-time rate was 100 % in mine, {percent(star.summary.row['delivery_ratio'])} in star" in text
+    assert f"battery life is {lives[0]} in mine, {lives[1]} in star" in text
+
+
+def test_redundancy_counts_only_what_had_to_travel(protocol, run):
+    """A filter that sends every fourth observation sends each as often as one that sends them all."""
+    some, every = (run(protocol(FILTER), mine={"every": n}).summary.traffic for n in (4, 1))
+    assert some.redundancy == every.redundancy == 1  # two hops
+    assert some.byte_redundancy == pytest.approx(every.byte_redundancy, rel=0.01)
+
+
+@pytest.mark.parametrize(("at", "travels"), [("sensor", False), ("hub", True)])
+def test_a_result_alone_has_no_redundancy(run, at, travels):
+    traffic = run("offload", offload={"at": at, "result_to": "sink"}).summary.traffic
+    assert (traffic.byte_redundancy is not None) == (traffic.redundancy is not None) == travels
+
+
+@pytest.mark.parametrize("architecture", ["star", "offload"])
+def test_a_source_is_available_again_once_its_backlog_has_arrived(run, architecture):
+    """One observation falls into the outage, and the next is due long after it has arrived."""
+    cut = {"kind": "link-down", "between": ["cam1", "hub"], "at_s": 1000, "for_s": 1000}
+    sensor = {"kind": "temperature", "period_s": 1000, "devices": "cam1"}
+    result = run(architecture, duration_s=5000, sensor=[sensor], fault=[cut])
+    (gap,) = result.summary.verdict.checks["unavailable"].evidence
+    assert 2000 < gap.end_s < 2070 < gap.start_s + 1000  # a sender retries at least once a minute

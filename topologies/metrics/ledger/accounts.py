@@ -147,7 +147,8 @@ class Accounts:
     def unavailable(self) -> dict[str, list[Period]]:
         """The periods in which each source was unavailable.
 
-        A period runs from an observation that is not on time at the sink to the next one that is. If a
+        A period runs from an observation that is not on time at the sink to the next one that is. It ends
+        sooner if its last observation arrives before then, so the wait for a rare event does not count. If a
         source's first observation is missed, the period starts with the fault to blame. If no fault had begun
         by then and the source is never on time, it covers the whole measurement window. Planned sleep does
         not count.
@@ -158,6 +159,7 @@ class Accounts:
         missed &= np.array([id_ not in self.sleep.only_slept for id_ in self.ids], bool)
         # The misses are read in reverse, so that each source keeps its earliest one.
         firsts = {miss.source: miss for miss in reversed(self.misses) if miss.receiver in ("", manifest.sink)}
+        arrived_s = {miss.id: miss.arrived_s for miss in self.misses if miss.receiver == manifest.sink}
         for source, rows in self._rows_of_sources.items():
             times_s = np.array([*self._due_s[rows], inf])
             if missed[rows[0]]:
@@ -168,10 +170,12 @@ class Accounts:
                     times_s[0] = min(times_s[0], *began_s)
                 elif missed[rows].all():
                     times_s[0] = min(times_s[0], 0.0)
-            times_s = np.clip(times_s, manifest.warmup_s, manifest.stop_s)
             # The changes alternate between the start of a run of misses and its end.
             changes = np.flatnonzero(np.diff(missed[rows], prepend=False, append=False))
-            edges_s = times_s[changes].tolist()
+            if not missed[rows].all():
+                for end in changes[1::2]:
+                    times_s[end] = min(times_s[end], arrived_s.get(self.ids[rows[end - 1]], inf))
+            edges_s = np.clip(times_s[changes], manifest.warmup_s, manifest.stop_s).tolist()
             starts_s = edges_s[::2]
             ends_s = edges_s[1::2]
             periods_by_source[source] = [

@@ -17,6 +17,7 @@ from topologies.metrics.balance import gini, max_over_mean
 from topologies.metrics.records.trace_data import TraceData
 from topologies.metrics.records.traffic import MessageType, Usage
 from topologies.metrics.timeliness.delivery import Pairs
+from topologies.metrics.timeliness.finishing import has_left_source
 from topologies.spec.architectures.program import PROGRAM
 
 ETHERNET = "ethernet-100m"
@@ -83,9 +84,12 @@ def traffic(trace: TraceData, pairs: Pairs) -> Traffic:
     """Compute traffic totals and the cost per delivered pair, including late pairs."""
     arrivals = np.isfinite(pairs.arrived_s).sum(axis=1)
     delivered = int(arrivals.sum())
-    delivered_bytes = sum(
-        observation.size_bytes * int(n) for observation, n in zip(pairs.made, arrivals, strict=True)
-    )
+    # Redundancy compares the sends with what had to travel. A finished observation did so once at most.
+    journeys = [
+        int(has_left_source(trace, id_)) if id_ in trace.finished else int(n)
+        for id_, n in zip(trace.counted.made, arrivals, strict=True)
+    ]
+    travelled_bytes = sum(made.size_bytes * n for made, n in zip(pairs.made, journeys, strict=True))
     usage = list(trace.usage.values())
     bytes_on_air = sum(counters.bytes_on_air for counters in usage)
     frames = sum(counters.frames for counters in usage)
@@ -97,8 +101,8 @@ def traffic(trace: TraceData, pairs: Pairs) -> Traffic:
     messages_known = trace.schedule.architecture != PROGRAM
     hops = [trace.hops[id_] for id_ in trace.counted.made if id_ in trace.hops]
     byte_redundancy = None
-    if delivered_bytes and usage and classified:
-        byte_redundancy = round(payload_bytes / delivered_bytes - 1, 4)
+    if travelled_bytes and usage and classified:
+        byte_redundancy = round(payload_bytes / travelled_bytes - 1, 4)
 
     def per_delivered(amount: float) -> float | None:
         return round(amount / delivered, 4) if delivered else None
@@ -118,7 +122,7 @@ def traffic(trace: TraceData, pairs: Pairs) -> Traffic:
         frames_per_delivered=per_delivered(frames),
         transmissions=transmissions,
         transmissions_per_delivered=per_delivered(transmissions) if messages_known else None,
-        redundancy=_message_redundancy(trace, delivered),
+        redundancy=_message_redundancy(trace, sum(journeys)),
         byte_redundancy=byte_redundancy,
         last_hop_mean=round(sum(hops) / len(hops), 4) if hops else None,
         last_hop_max=max(hops, default=None),

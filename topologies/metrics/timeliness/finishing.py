@@ -49,6 +49,15 @@ def finishing_by_kind(trace: TraceData, pairs: Pairs) -> dict[str, Finishing]:
     return by_kind
 
 
+def has_left_source(trace: TraceData, id_: str) -> bool:
+    """Whether a finished observation was itself sent to another device. Its result does not count."""
+    source = trace.made[id_].source
+    if source in trace.schedule.work_routes:
+        worker, _ = trace.schedule.work_routes[source]
+        return worker != source
+    return bool(_addressees(trace, id_))
+
+
 def _addressees(trace: TraceData, id_: str) -> Set[str]:
     """The devices to which the protocol sent an observation, whether it arrived or not."""
     track = trace.sightings.tracks.get(id_)
