@@ -299,7 +299,8 @@ def _devices_with_sim(trace: TraceData) -> list[str]:
     That is the end whose role is nearer to the sink: the hub for a camera's link, and the sink for the hub's.
     """
     manifest = trace.manifest
-    ranks = {device.name: _ROLES_INWARDS.index(device.role) for device in manifest.devices}
+    rank_of_role = {role: rank for rank, role in enumerate(_ROLES_INWARDS)}
+    ranks = {device.name: rank_of_role.get(device.role, 0) for device in manifest.devices}
     billed = {name: set(_billed_media(trace, name)) for name in ranks if name in trace.energy.meters}
     operators = set(manifest.sinks)
     for link in manifest.links:
