@@ -93,5 +93,7 @@ def deciding_defaults(cards: Cards) -> dict[tuple[str, ...], list[DeviceFact]]:
                 devices_of.setdefault(fact, []).extend(card.devices)
     defaults: dict[tuple[str, ...], list[DeviceFact]] = {}
     for fact, devices in devices_of.items():
-        defaults.setdefault(tuple(devices), []).append(fact)
+        facts = defaults.setdefault(tuple(devices), [])
+        # A long list is cut short, and the modem's mode is the default that differs between contenders.
+        facts.insert(0 if fact.default_key == "radio.modem" else len(facts), fact)
     return defaults

@@ -20,7 +20,7 @@ import msgspec
 from edge.observation import Observed
 from underlay.messages import Message
 from underlay.node import Address, Context, Node, Timer
-from underlay.power.sleep import SleepContext, Slept, WakeCause, Woke
+from underlay.power.sleep import ModemOff, SleepContext, Slept, WakeCause, Woke
 from underlay.retry import RetryPolicy
 from underlay.tracing.holdings import Holder, Holding
 
@@ -62,6 +62,8 @@ class SleepingNode(Node, Holder):
 
     disconnects = True
     """Whether it needs all of `linger_s` to close a connection before it can open the next."""
+    withholds = False
+    """Whether it has dealt with an observation without sending anything."""
 
     def on_wake(self, ctx: Context) -> None:
         """The network is up: connect and send."""
@@ -101,6 +103,10 @@ class SleepConfig(msgspec.Struct, frozen=True, kw_only=True):
     spread_s: float = 0.0
     """The longest random wait before waking."""
     connect_s: float = 0.0
+    off_above_s: float | None = None
+    """The mean time between connections above which a node that `withholds` has its modem switched off."""
+    attach_s: float = 0.0
+    """Replaces `connect_s` after that."""
     linger_s: float = 0.0
     """How long the network stays up after `on_sleep`, for a disconnect or a late answer."""
     period_s: float = 0.0
@@ -149,9 +155,13 @@ class DutyCycle(Node, Holder):
         """How long after `_progress_s` the connection times out."""
         self._backoff_s = 0.0
         self._seen = Backlog(0)
+        self._started_s = 0.0
+        self._connections = 0
+        self._modem_off = False
 
     def on_start(self, ctx: Context) -> None:
         config = self._config
+        self._started_s = ctx.now
         self.node.on_start(ctx)
         if config.interval_s:
             ctx.set_timer(_Timer.SCHEDULE, config.interval_s * ctx.rng.random())
@@ -222,7 +232,10 @@ class DutyCycle(Node, Holder):
             case _State.WAITING:
                 ctx.emit(Woke(self._cause or "retry"))
                 self._reset_batch()
-                self._enter(ctx, _State.CONNECTING, self._config.connect_s)
+                connect_s = self._config.attach_s if self._modem_off else self._config.connect_s
+                self._connections += 1
+                self._modem_off = False
+                self._enter(ctx, _State.CONNECTING, connect_s)
             case _State.CONNECTING:
                 ctx.set_awake(True)
                 self._send(ctx)
@@ -232,6 +245,7 @@ class DutyCycle(Node, Holder):
                 ctx.set_awake(False)
                 self.node.on_network_off()
                 ctx.emit(Slept(self._backoff_s, self.node.backlog().observations))
+                self._choose_modem_mode(ctx)
                 self._cause = "retry"
                 self._enter(ctx, _State.WAITING, self._backoff_s)
             case _State.CLOSING if self._cause:
@@ -241,6 +255,18 @@ class DutyCycle(Node, Holder):
                 self.node.on_network_off()
                 ctx.emit(Slept())
                 self._state = _State.ASLEEP
+
+    def _choose_modem_mode(self, ctx: Context) -> None:
+        """Switch a modem in standby off until the next connection, if connections have been rare.
+
+        The plan assumes that every observation is sent, so it holds until the node withholds one.
+        """
+        config = self._config
+        if self._modem_off or config.off_above_s is None or not self.node.withholds:
+            return
+        if (ctx.now - self._started_s) / (self._connections + 1) > config.off_above_s:
+            self._modem_off = True
+            ctx.emit(ModemOff(config.attach_s))
 
     def _give_up(self, ctx: Context) -> None:
         """Close a connection that has made no progress in the allowed time, and back off."""
@@ -281,6 +307,8 @@ class DutyCycle(Node, Holder):
                 self._enter(ctx, _State.WAITING, self._config.spread_s * ctx.rng.random())
             else:  # the node has discarded them
                 self._reset_batch()
+        if self._state is _State.ASLEEP:
+            self._choose_modem_mode(ctx)
 
     def _watch(self, ctx: Context, backlog: Backlog) -> None:
         """Close the connection if the backlog is empty, and otherwise adjust its timeout."""

@@ -160,6 +160,7 @@ class SleepingDissemination(SleepingNode):
 
     def take_settled(self) -> int:
         settled, self._tracked.settled = self._tracked.settled, 0
+        self.withholds |= settled > 0
         return settled
 
     def backlog(self) -> Backlog:
@@ -172,6 +173,9 @@ class SleepingDissemination(SleepingNode):
 
     def _observe(self, sender: Address, message: Observed) -> None:
         observation_id = str(message.observation.id)
+        # The protocol has neither sent an earlier observation, nor is it working on one: it collects them.
+        if self._tracked.undecided and not (self._timers.work or self._connected):
+            self.withholds = True
         self._tracked.undecided[observation_id] = message.observation.kind
         self._run_offline(Purpose.WORK, observation_id, self._node.on_message, sender, message)
         # The board is awake now. If it is going to connect, the expired timers wait for that.

@@ -36,6 +36,7 @@ from topologies.protocols.source import ProtocolSource, read_source
 from topologies.spec.architectures import Options
 from topologies.spec.architectures.program import PROGRAM
 from topologies.spec.model import Spec
+from topologies.spec.options import OFFLOAD
 from topologies.spec.tables.protocols import PROTOCOL, ProtocolOptions
 from topologies.spec.validation.timing import with_job_overtime
 from topologies.spec.variants import options_of
@@ -99,7 +100,10 @@ def build_experiment(
     planned = with_room_for_wakeups(experiment, topology)
     planned = with_spare_radios(with_feasible_fallbacks(planned, experiment.sources, spec.deadline_s))
     with_modems = with_modem_modes(
-        planned, experiment.sources, stay_attached=wants_connections_kept(experiment)
+        planned,
+        experiment.sources,
+        stay_attached=wants_connections_kept(experiment),
+        may_withhold=architecture in (PROTOCOL, OFFLOAD),
     )
     if with_modems is topology:  # A copy would compute its cached properties again.
         return experiment

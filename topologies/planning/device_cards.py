@@ -23,6 +23,7 @@ from topologies.planning.experiment import Experiment
 from topologies.planning.shared_frames import sensors_as_sent
 from topologies.spec.options import QUEUE_OPTIONS, OffloadOptions
 from topologies.spec.stated import DefaultArchitectures
+from underlay.access.transceiver import wait_max_s
 from underlay.network import Device
 from underlay.power.energy import YEAR_S, FittedRadio, Power, counted_batteries
 from underlay.wording import abridged_list, counted, size
@@ -78,6 +79,10 @@ class _FactReader:
         is_asked = any(self._battery_matters(devices[name]) for name in batteries)
         self.on_battery = counted_batteries(batteries) if is_asked else set()
         self.left_out = batteries.keys() - self.on_battery if is_asked else set()
+        self._called = {
+            device for sensor, route in experiment.work_routes.items() for device in route if device != sensor
+        }
+        """The devices that get work or results without having sent anything just before."""
         self._stated_ranges = {
             (sensor.kind, sensor.invented) for sensor in experiment.spec.sensor if sensor.range
         }
@@ -175,11 +180,19 @@ class _FactReader:
         if not device.sleep:
             text = _listening(radio.listen_ratio)
             yield fact(text, "listen_ratio", decides=on_battery and radio.listen_ratio == 1)
+            paging_s = wait_max_s(device, fitted)
+            if fitted.is_cellular and paging_s and device.name in self._called:
+                text = f"waits up to {_amount(paging_s)} s for paging"
+                yield fact(text, "listen_ratio", decides=True)
             return
         if fitted.modem:
-            yield fact(
-                "is switched off in sleep" if fitted.modem == "off" else "stays attached", "radio.modem"
-            )
+            text = "is switched off in sleep" if fitted.modem == "off" else "stays attached"
+            if fitted.off_above_s:
+                text = "switches off if it rarely sends"
+            # The other mode would cost much less in sleep, or much less at a wake-up.
+            assert device.power
+            matters = fitted.modem == "off" or radio.sleep_ma > _DECIDING_RATIO * device.power.board.sleep_ma
+            yield fact(text, "radio.modem", decides=on_battery and matters and not fitted.spare)
         if on_battery and radio.sleep_ma:
             key = "radio.off_ma" if fitted.modem == "off" else "radio.sleep_ma"
             text = f"adds {_amount(radio.sleep_ma)} mA in sleep"

@@ -75,6 +75,8 @@ class FittedRadio(msgspec.Struct, frozen=True):
     """What a cellular radio does while its device sleeps. Planning resolves `auto`, and adapts `radio`."""
     spare: bool = False
     """Whether a sleeper starts it only when traffic takes it. The board does not wait for it."""
+    off_above_s: float | None = None
+    """For a modem that begins in standby: the mean time between connections above which off is cheaper."""
 
     @property
     def is_cellular(self) -> bool:
@@ -135,6 +137,16 @@ class Power(msgspec.Struct, frozen=True):
         """From waking until the network is up. The radios connect at the same time."""
         connects_s = (fitted.radio.connect_s for fitted in self.radios if not fitted.spare)
         return self.board.boot_s + max(connects_s, default=0.0)
+
+    @property
+    def attach_s(self) -> float:
+        """`connect_s` after the device has switched off its modems that have an `off_above_s`."""
+        attaches_s = (fitted.radio.attach_s for fitted in self.radios if fitted.off_above_s)
+        return max(self.connect_s, self.board.boot_s + max(attaches_s, default=0.0))
+
+    @property
+    def off_above_s(self) -> float | None:
+        return next((fitted.off_above_s for fitted in self.radios if fitted.off_above_s), None)
 
     @property
     def modem_off(self) -> bool:

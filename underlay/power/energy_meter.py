@@ -56,8 +56,13 @@ class RadioMeter:
         self.overheard_s: list[Tally] = []
         """The airtime of each sender that it overhears."""
 
-    def millicoulombs(self, read: Read, on_s: float, online_s: float, wakeups: float) -> dict[str, float]:
-        """The charge used, by key of `PARTS`. `online_s` is the part of `on_s` with the network up."""
+    def millicoulombs(
+        self, read: Read, on_s: float, online_s: float, wakeups: float, off_s: float = 0, attaches: float = 0
+    ) -> dict[str, float]:
+        """The charge used, by key of `PARTS`. `online_s` is the part of `on_s` with the network up.
+
+        A modem that begins in standby was switched off for `off_s`, so `attaches` of the wake-ups attached.
+        """
         radio = self.radio
         transmit_s = read(self.transmit_s)
         heard_s = read(self.receive_s) + sum(map(read, self.overheard_s))
@@ -67,17 +72,20 @@ class RadioMeter:
         connections = read(self.connections) if radio.tail_s or self.spare else wakeups
         if self.spare and connections < wakeups:
             online_s *= connections / wakeups
-        connect_s = radio.connect_s * connections
+        connect_s = radio.connect_s * max(0.0, connections - attaches)
+        attach_s = radio.attach_s * attaches
         busy_s = max(transmit_s + receive_s, read(self.connected))
         listen_s = radio.listen_ratio * max(0.0, online_s - busy_s)
+        idle_s = max(0.0, on_s - connect_s - attach_s - busy_s - listen_s)
+        off_s = min(off_s, idle_s)
         return {
-            "connect": radio.connect_ma * connect_s,
+            "connect": radio.connect_ma * connect_s + radio.attach_ma * attach_s,
             "transmit": radio.transmit_ma * transmit_s,
             "receive": radio.receive_ma * receive_s,
             "listen": radio.listen_ma * listen_s,
             # The tail is the time in which the radio is connected, but neither sends nor receives.
             "tail": radio.tail_ma * (busy_s - (transmit_s + receive_s)),
-            "radio_asleep": radio.sleep_ma * max(0.0, on_s - connect_s - busy_s - listen_s),
+            "radio_asleep": radio.sleep_ma * (idle_s - off_s) + radio.off_ma * off_s,
         }
 
 
@@ -97,6 +105,11 @@ class DeviceMeter:
         for fitted in power.radios:
             for medium in fitted.media:
                 self.radio_on[medium] = self.radios[fitted.name]
+        self._switched = [self.radios[fitted.name] for fitted in power.radios if fitted.off_above_s]
+        """The modems that a `modem-off` record switches off."""
+        self._modem_off = Stopwatch(history)
+        self._attaches = Tally(history)
+        self._wakeup_attached = False
         self._boots = Tally(history)
         self._readings = Tally(history)
         self._photographs = Tally(history)
@@ -116,7 +129,7 @@ class DeviceMeter:
             return
         self._radio_busy = False
         connections = (meter.connected for meter in self.radios.values())
-        for state in (self.on, self.awake, self._radio_wait, *connections):
+        for state in (self.on, self.awake, self._radio_wait, self._modem_off, *connections):
             state.stop(t_s)
 
     def on_event(self, record: Record) -> None:
@@ -132,6 +145,14 @@ class DeviceMeter:
                 self.wakeups.add(t_s)
                 self._wakeups_since_usage += 1
                 self.awake.start(t_s)
+                self._wakeup_attached = self._modem_off.running
+                if self._wakeup_attached:
+                    self._attaches.add(t_s)
+                    self._modem_off.stop(t_s)
+            case "modem-off":
+                self._modem_off.start(t_s)
+                for modem in self._switched:
+                    modem.connected.stop(t_s)
             case "slept":
                 self.awake.stop(t_s)
             case "radio-connected":
@@ -184,8 +205,11 @@ class DeviceMeter:
         if power.sleeps:
             # A sleeper's network is up while it is awake, except during each boot and connection set-up.
             online_s = read(self.awake) - wakeups * power.connect_s
+        off = (read(self._modem_off), read(self._attaches)) if self._switched else (0.0, 0.0)
+        online_s -= off[1] * (power.attach_s - power.connect_s)
         for radio in self.radios.values():
-            for part, charge in radio.millicoulombs(read, on_s, online_s, wakeups).items():
+            off_s, attaches = off if radio in self._switched else (0.0, 0.0)
+            for part, charge in radio.millicoulombs(read, on_s, online_s, wakeups, off_s, attaches).items():
                 charges[part] += charge
         if power.wakeup_mc is not None:
             charges = self._with_measured_wakeups(charges, read, power.wakeup_mc)
@@ -214,6 +238,11 @@ class DeviceMeter:
         return read(self._offline_work_s)
 
     @property
+    def first_modem_off_s(self) -> float:
+        """When the device first switched off a modem that began in standby. 0 if it never did."""
+        return next((start_s for start_s, _ in self._modem_off.spans()), 0.0)
+
+    @property
     def wireless_media(self) -> list[str]:
         """The links and channels whose bytes are the device's data volume, with power figures or without."""
         return [*self.radio_on, *self.power.media_without_figures]
@@ -235,7 +264,9 @@ class DeviceMeter:
         return [wait_end_by_start.get(at_s, at_s) for at_s in slept_s]
 
     def sensing_tallies(self) -> list[Tally]:
-        return [self._boots, self._readings, self._photographs, self._offline_sensing_s, self._offline_work_s]
+        """The tallies that do not grow with the traffic, except `on`."""
+        observing = [self._boots, self._readings, self._photographs]
+        return [*observing, self._offline_sensing_s, self._offline_work_s, self._modem_off]
 
     def traffic_tallies(self) -> list[list[Tally]]:
         """The tallies that `joules` reads, except `on` and `sensing_tallies`.
@@ -243,6 +274,8 @@ class DeviceMeter:
         `joules` depends only on the sum of each inner list.
         """
         tallies: list[list[Tally]] = [[self.wakeups], [self.awake], [self._radio_wait]]
+        if self._switched:
+            tallies.append([self._attaches])
         for radio in self.radios.values():
             tallies += [[radio.transmit_s], [radio.receive_s, *radio.overheard_s]]
             tallies += [[radio.connections], [radio.connected]]
@@ -265,9 +298,11 @@ class DeviceMeter:
 
     def one_connection(self, medium: str, online_s: float) -> dict[Tally, float]:
         """The tally increments if a sleeper connects and sends nothing."""
-        increments: dict[Tally, float] = {self.wakeups: 1, self.awake: self.power.connect_s + online_s}
+        increments: dict[Tally, float] = {self.wakeups: 1, self.awake: self._connect_s + online_s}
         meter = self.radio_on.get(medium)
-        if meter and meter.radio.tail_s:
+        if meter and meter in self._switched and self._attaches_now:
+            increments |= {self._attaches: 1, meter.connections: 1, meter.connected: online_s}
+        elif meter and meter.radio.tail_s:
             increments |= {meter.connections: 1, meter.connected: online_s + meter.radio.tail_s}
         elif meter and meter.spare:
             increments[meter.connections] = 1
@@ -281,7 +316,7 @@ class DeviceMeter:
 
     def one_retry(self, medium: str, awake_s: float) -> dict[Tally, float]:
         """The tally increments if a sleeper boots only to connect, and then gives up."""
-        online_s = max(0.0, awake_s - self.power.connect_s)
+        online_s = max(0.0, awake_s - self._connect_s)
         return self.one_connection(medium, online_s) | {self._boots: 1}
 
     def one_transfer(
@@ -308,6 +343,15 @@ class DeviceMeter:
             if awake or meter.connected.running:
                 total_ma += max(meter.radio.listen_ma, meter.radio.receive_ma, meter.radio.tail_ma)
         return 1e-3 * board.volts * total_ma + self.power.self_discharge_w
+
+    @property
+    def _attaches_now(self) -> bool:
+        """Whether the device has lately switched its modem off between connections."""
+        return self._modem_off.running or (self.awake.running and self._wakeup_attached)
+
+    @property
+    def _connect_s(self) -> float:
+        return self.power.attach_s if self._attaches_now else self.power.connect_s
 
     def _with_measured_wakeups(
         self, charges: Mapping[str, float], read: Read, wakeup_mc: float
@@ -341,7 +385,9 @@ class DeviceMeter:
                 self._booted_s = t_s + board.boot_s
 
 
-DEVICE_EVENTS = ("generated", "worked", "woke", "slept", "radio-connected", "radio-released", "radio-wait")
+DEVICE_EVENTS = (
+    "generated", "worked", "woke", "slept", "modem-off", "radio-connected", "radio-released", "radio-wait",
+)  # fmt: skip
 """The records for `DeviceMeter.on_event`."""
 
 

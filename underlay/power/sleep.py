@@ -52,6 +52,13 @@ class Woke(Event, frozen=True, tag="woke"):
     cause: WakeCause = "observation"
 
 
+class ModemOff(Event, frozen=True, tag="modem-off"):
+    """A sleeper switched off a modem that was in standby, until its next connection."""
+
+    connect_s: float
+    """How long the network will take to come up after the next `woke`."""
+
+
 class Slept(Event, frozen=True, tag="slept", omit_defaults=True):
     """The device went back to sleep."""
 

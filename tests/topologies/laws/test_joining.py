@@ -48,7 +48,7 @@ CASES = list(product(SLEEPS, ["wifi-good", "lorawan-sf7", "lte-m"], ["temperatur
 def run(tmp_path):
     (file := tmp_path / "filter.py").write_text(FILTER)
 
-    def run(sleep, link, kind, architecture="filter", **options):
+    def run(sleep, link, kind, architecture="filter", *, device=None, **options):
         spec = {
             "duration_s": "6h",
             "deadline_s": "1h",
@@ -56,7 +56,7 @@ def run(tmp_path):
             "network": {"shape": "star", "birdhouses": 1, "relays": 0},
             "links": {"radio": {"profile": link, "loss_ratio": 0}},
             "sensor": [{"kind": kind, "period_s": 200}],
-            "device": [{"devices": "cam1", "profile": "esp32", "sleep": SLEEPS[sleep]}],
+            "device": [{"devices": "cam1", "profile": "esp32", "sleep": SLEEPS[sleep]} | (device or {})],
             architecture: options,
         }
         out = tmp_path / str(len(list(tmp_path.iterdir())))
@@ -98,3 +98,43 @@ def test_a_filter_that_sends_a_fifth_pays_for_a_fifth_of_the_connections(run, ki
     connections_w = energy(run("plain", "wifi-good", "temperature", every=1)).parts_w["connect"]
     filtered = run("plain", "wifi-good", kind, every=5)
     assert energy(filtered).parts_w["connect"] == pytest.approx(connections_w / 5, rel=0.1)
+
+
+def camera(modem):
+    """Its attach costs so much that standby is cheaper if it sends every observation."""
+    return {
+        "profile": "esp32-cam",
+        "battery_mah": 3000,
+        "power": {"sleep_ma": 0.05},
+        "radio": {"modem": modem},
+    }
+
+
+@pytest.mark.parametrize("every", [0, 1, 2, 10])
+@pytest.mark.parametrize("kind", ["temperature", "motion"])
+@pytest.mark.parametrize("sleep", SLEEPS)
+def test_an_automatic_modem_is_never_much_worse_than_the_better_mode(run, sleep, kind, every):
+    auto, off, standby = (
+        energy(run(sleep, "lte", kind, device=camera(modem), work_s=0.5, every=every))
+        for modem in ("auto", "off", "standby")
+    )
+    # Once, it spends some minutes in standby before it knows that its connections are rare.
+    learning_j = standby.parts_w["radio_asleep"] * 900
+    assert auto.total_j <= 1.1 * min(off.total_j, standby.total_j) + learning_j
+    assert auto.mean_w == pytest.approx(min(off.mean_w, standby.mean_w), rel=0.1)
+
+
+@pytest.mark.parametrize("kind", ["temperature", "motion"])
+def test_a_protocol_that_sends_everything_keeps_the_planned_mode(run, kind):
+    auto, standby = (
+        run("plain", "lte", kind, device=camera(modem), work_s=0.5, every=1) for modem in ("auto", "standby")
+    )
+    assert count(auto, "modem-off") == 0
+    assert energy(auto).parts_j == energy(standby).parts_j
+
+
+def test_offload_switches_its_modem_off_as_a_users_protocol_does(run):
+    own = run("plain", "lte", "temperature", device=camera("auto"), work_s=0.5)
+    offload = run("plain", "lte", "temperature", "offload", device=camera("auto"), at="sensor", work_s=0.5)
+    assert count(own, "modem-off") == count(offload, "modem-off") == 1
+    assert energy(own).mean_w == pytest.approx(energy(offload).mean_w, rel=0.01)

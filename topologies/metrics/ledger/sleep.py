@@ -180,10 +180,14 @@ class SleepCauses:
         source = case.source
         sleeper = self._trace.schedule.sleepers[source]
         connections = self._trace.sleep.connections[source]
+
+        def established_s(connection: Connection) -> float:
+            return connection.woke_s + (connection.attach_s or sleeper.connect_s)
+
         # Find the first connection that was not yet established when the observation was generated.
-        index = bisect_right(connections, case.made_s - sleeper.connect_s - 1e-6, key=_WOKE)
+        index = bisect_right(connections, case.made_s - 1e-6, key=established_s)
         following = connections[index] if index < len(connections) else Connection(inf, "")
-        until_s = following.woke_s + sleeper.connect_s
+        until_s = established_s(following)
         if index:
             last = connections[index - 1]
             if case.made_s < last.slept_s:
@@ -195,7 +199,7 @@ class SleepCauses:
         woke_for_batch = sleeper.batches and following.cause == "observation"
         if woke_at_once or not defers_sending:
             finding = Finding("waking", source, keys=("deadline_s", "device.sleep"))
-            if source in self._modem_off:
+            if source in self._modem_off or following.attach_s:
                 finding = finding.with_keys("device.radio.modem")
         elif sleeper.scheduled and not woke_for_batch:
             finding = Finding("sleep-schedule", source, keys=("device.sleep.interval_s", "deadline_s"))

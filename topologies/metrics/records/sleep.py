@@ -21,6 +21,8 @@ class Connection(msgspec.Struct, gc=False):
     """If the device gave up: for how long it then made no attempt."""
     got_ticket: bool = False
     """Whether it began with a full TLS handshake, although the device resumes its sessions."""
+    attach_s: float = 0.0
+    """If the device had switched off a modem in standby: how long its network took to come up."""
 
 
 class SleepRecords:
@@ -30,6 +32,7 @@ class SleepRecords:
         self.connections: defaultdict[str, list[Connection]] = defaultdict(list)
         self.barred = Counter[tuple[str, str]]()
         """By sender and channel, the downlinks that were dropped after a duty cycle barred their window."""
+        self._attach_s: dict[str, float] = {}
         self._unreceived = Counter[str]()
         self._sent_while_asleep = Counter[str]()
 
@@ -55,7 +58,12 @@ class SleepRecords:
 
     @reads("woke")
     def _on_woke(self, record: Record) -> None:
-        self.connections[record["device"]].append(Connection(record["t"], record["cause"]))
+        attach_s = self._attach_s.pop(record["device"], 0.0)
+        self.connections[record["device"]].append(Connection(record["t"], record["cause"], attach_s=attach_s))
+
+    @reads("modem-off")
+    def _on_modem_off(self, record: Record) -> None:
+        self._attach_s[record["device"]] = record["connect_s"]
 
     @reads("ticket-received")
     def _on_ticket(self, record: Record) -> None:
@@ -65,6 +73,7 @@ class SleepRecords:
     @reads("slept", "node-started")
     def _on_slept(self, record: Record) -> None:
         """End the device's last connection. A restart does so too, and also cuts a running backoff short."""
+        self._attach_s.pop(record["device"], None)
         connections = self.connections.get(record["device"])
         if not connections:
             return

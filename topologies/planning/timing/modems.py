@@ -2,7 +2,8 @@
 
 A modem in standby stays registered. It connects quickly, but pays for a tail after each connection and draws
 `sleep_ma` all day. One that is switched off pays neither, but must attach to the network at each wake-up,
-while the board waits. Firmware does one or the other, so the choice holds for the whole run.
+while the board waits. The choice assumes that every observation is sent. A protocol that sends less connects
+less often, so its device also gets the interval above which it switches off (`edge.sleeping.cycle`).
 
 A mean period is not enough to choose, because wake-ups that follow each other closely share a tail or an
 attach. So both modes are priced over a sample of the device's own schedule. The sample ignores the run's
@@ -30,6 +31,7 @@ from underlay.paths.hops import Hop, hops_of
 from underlay.paths.routes import Router
 from underlay.power.energy import FittedRadio, Power
 from underlay.power.sleep import Sleep
+from underlay.power.sun import DAY_S
 
 _SAMPLE_CONNECTIONS = 300
 _ROUND_TRIPS = 3
@@ -49,11 +51,16 @@ class _Sample(NamedTuple):
 
 
 def with_modem_modes(
-    topology: Topology, sources: Mapping[str, Sequence[SensorConfig]], *, stay_attached: bool = False
+    topology: Topology,
+    sources: Mapping[str, Sequence[SensorConfig]],
+    *,
+    stay_attached: bool = False,
+    may_withhold: bool = False,
 ) -> Topology:
     """The topology in which every modem is either in standby or switched off.
 
     With `stay_attached`, a modem that carries the data is switched off only if the spec says so.
+    With `may_withhold`, the protocol need not send every observation.
     """
     network = topology.network
     names = [device.name for device in network.devices if _may_switch_off(device)]
@@ -73,6 +80,8 @@ def with_modem_modes(
         if len(by_night) < len(by_day):  # Over a year, days and nights are about equally long.
             samples.append(_sample(device, by_night, route, pace[name].round_trip_s))
         power = _cheapest(device.power, samples, stay_attached=stay_attached)
+        if may_withhold:
+            power = _with_break_even(device.power, power, samples[0])
         devices[name] = replace(device, power=power, connect_s=power.connect_s)
     return replace(topology, network=replace(network, devices=tuple(devices.values())))
 
@@ -89,6 +98,23 @@ def _cheapest(power: Power, samples: Sequence[_Sample], *, stay_attached: bool) 
     modes_by_radio = [_modes(fitted, stay_attached=stay_attached) for fitted in power.radios]
     candidates = [replace(power, radios=radios) for radios in product(*modes_by_radio)]
     return min(candidates, key=lambda candidate: sum(_mean_ma(candidate, sample) for sample in samples))
+
+
+def _with_break_even(stated: Power, chosen: Power, sample: _Sample) -> Power:
+    """Give the automatic modems in standby the time between connections at which both modes cost the same."""
+    automatic = {fitted.name for fitted in stated.radios if fitted.modem == "auto" and not fitted.spare}
+    modems = [fitted for fitted in chosen.radios if fitted.name in automatic and fitted.modem == "standby"]
+    saved_ma = sum(fitted.radio.sleep_ma - fitted.radio.off_ma for fitted in modems)
+    if saved_ma <= 0:
+        return chosen
+    off = replace(chosen, radios=tuple(_switched_off(r) if r in modems else r for r in chosen.radios))
+    # Price one connection in a day. Each further second without one saves `saved_ma`.
+    day = sample._replace(duration_s=DAY_S, due_s=(0.0,))
+    break_even_s = DAY_S * (1 + (_mean_ma(off, day) - _mean_ma(chosen, day)) / saved_ma)
+    # Connections that share a tail need no attach.
+    above_s = round(max(break_even_s, off.connect_s + max(fitted.radio.tail_s for fitted in modems)), 3)
+    radios = tuple(replace(r, off_above_s=above_s) if r in modems else r for r in chosen.radios)
+    return replace(chosen, radios=radios)
 
 
 def _modes(fitted: FittedRadio, *, stay_attached: bool) -> list[FittedRadio]:

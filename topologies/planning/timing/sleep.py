@@ -87,6 +87,8 @@ def _config(
         backoff_max_s=sleep.backoff_max_s or max(_BACKOFF_INTERVALS * usual_s, _BACKOFF_TIMEOUTS * timeout_s),
         byte_s=pace.turn_s / PACKET_BYTES,
         connect_s=device.connect_s,
+        off_above_s=device.power.off_above_s if device.power else None,
+        attach_s=device.power.attach_s if device.power else 0.0,
         linger_s=pace.round_trip_s,
         period_s=period_s,
         stop_s=max((sensor.stop_s for sensor in sensors), default=inf),

@@ -254,7 +254,7 @@ class Projection:
         """
         state = steady_state(meter, self._window, periods_s)
         left_out: list[Span] = []
-        before_last_change = [(0.0, self._one_offs.changed_s)]
+        before_last_change = [(0.0, max(self._one_offs.changed_s, meter.first_modem_off_s))]
         for spans in (last_connections(meter, self._window), before_last_change):
             if not spans:
                 continue
