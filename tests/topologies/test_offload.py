@@ -10,6 +10,7 @@ import pytest
 
 import birdhouse
 import edge.offload
+from topologies.cards import deciding_defaults
 from topologies.spec.reader import parse_spec
 
 CABLE = {"profile": "ethernet-100m", "delay_ms": 2, "jitter_ms": 0}
@@ -169,6 +170,15 @@ def test_a_result_finds_its_way_in_through_a_nat(run):
     *inside, uplink = SITE["link"]
     result = run(keys={"link": [*inside, uplink | {"nat": True}]}, result_to="router")
     assert result.summary.row["scheduled_ratio"] == 1
+
+
+def test_the_wait_for_paging_is_named_as_a_default_and_as_a_reason(run):
+    site = home(deadline_s=0.3)
+    site["link"][1] = {"between": ["valve", "sink"], "profile": "lte"}
+    result = run(site, at="sink", result_to="valve", work_s=0.01)
+    facts = deciding_defaults(result.manifest.cards)[("valve",)]
+    assert "waits up to 1.28 s for paging [listen_ratio]" in map(str, facts)
+    assert {reason.cause for reason in result.summary.ledger.reasons} == {"paging"}
 
 
 def home(uplink=(), **keys):

@@ -172,6 +172,7 @@ REMEDIES = {
     "class-a": _always_listening,
     "window-barred": _link(duty_cycle_ratio=1),
     "listen-window": _device(listen_ratio=1),
+    "paging": _device(listen_ratio=1),
     **dict.fromkeys(("sleep-batch", "sleep-schedule", "waking", "backoff", "asleep"), _device(sleep=False)),
     "link-queue": _link(queue_bytes=PLENTY),
     **dict.fromkeys(("delay", "slow-answers"), _link(delay_ms=1, jitter_ms=0)),

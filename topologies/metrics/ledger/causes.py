@@ -55,6 +55,7 @@ CAUSES: dict[str, Wording] = {
         "downlink duty cycle of {}",
     ),
     "listen-window": Wording("frames had to wait for the next listen window of {}", "listen windows"),
+    "paging": Wording("frames waited for the idle modem of {} to be paged [listen_ratio]", "paging of {}"),
     "sleep-batch": Wording("{} slept until a batch was full", "batching during sleep"),
     "sleep-schedule": Wording("{} slept until the next scheduled connection", "sleep schedule"),
     "waking": Wording("{} had to wake up and connect first", "wake-up time"),

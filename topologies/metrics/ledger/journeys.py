@@ -189,7 +189,7 @@ class Journeys:
         case = wait.case
         if finding.cause == "convergence" and finding.faults[0].until(inf) > case.made_s:
             return by_fault(*finding.faults)
-        if finding.cause in ("listen-window", "delay"):
+        if finding.cause in ("listen-window", "paging", "delay"):
             if self._is_slow_when_healthy(wait):
                 return None
         elif finding.cause not in ("air", "unknown") or case.arrived_s == inf:

@@ -88,7 +88,8 @@ class Obstacles:
             return None
         device = max(waits_s, key=waits_s.__getitem__)
         keys = "device.listen_ratio", "device.radio.listen_window_s", "deadline_s"
-        return DelayClaim(sum(waits_s.values()), Finding("listen-window", device, keys=keys))
+        cause = "listen-window" if device in round_trip_s else "paging"
+        return DelayClaim(sum(waits_s.values()), Finding(cause, device, keys=keys))
 
     @cached_property
     def _listeners(self) -> dict[tuple[str, str], tuple[float, float]]:
