@@ -219,15 +219,15 @@ class Streams:
         elif server.state in (ACCEPTING, OPEN):
             server.send_syn_ack()
 
-    def remove(self, stream: Stream) -> None:
+    def remove(self, stream: Stream, *, failed_to_connect: bool = False) -> None:
         """Remove a closed stream, so that the next send opens a new one.
 
-        If it never connected, one that the peer has opened meanwhile takes over. A NAT allows only that one.
+        After a failed attempt, one that the peer has opened meanwhile takes over. A NAT allows only that one.
         """
         self.ends.pop(stream, None)
         if self._to.get(stream.peer) is stream:
             del self._to[stream.peer]
-            if not stream.has_opened:
+            if failed_to_connect:
                 for end in self.ends:
                     if end.peer == stream.peer and end.ours and end.state == OPEN and not end.replaced:
                         self._to[stream.peer] = end
@@ -261,7 +261,6 @@ class Stream:
         "events",
         "flow",
         "handshake",
-        "has_opened",
         "here",
         "ours",
         "owner",
@@ -289,7 +288,6 @@ class Stream:
         self.there = listeners.machines[device_of(peer)]
         self._on_link = listeners.is_on_link(owner.address, self.there.name)
         self.state = state
-        self.has_opened = False
         self.accepted = state == ACCEPTING
         self.replaced = False
         """The peer has opened a newer stream, so closing this one does not mean that the peer is down."""
@@ -467,14 +465,14 @@ class Stream:
     def close(self) -> None:
         """Close the connection and notify the local node, unless the stream was half open or replaced."""
         notify = self.state != ACCEPTING and not self.replaced
+        failed_to_connect = self.state == OPENING
         self.discard("stream-reset")
-        self.owner.remove(self)
+        self.owner.remove(self, failed_to_connect=failed_to_connect)
         if notify:
             self.events.soon(self.owner.peer_down, self.peer)
 
     def _open(self) -> None:
         self.state = OPEN
-        self.has_opened = True
         self.sender.rtt.sample(self.events.now - self._opened_s, self.events.now)
 
     def send_rst(self) -> None:
