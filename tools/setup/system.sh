@@ -15,6 +15,8 @@ needed_packages() {
     echo "mosquitto-clients libcoap3-bin redis-tools bind9-dnsutils curl: real clients for the tests"
     echo "gcc libc6-dev libbearssl-dev libmbedtls-dev: to test with the TLS libraries of small boards"
     echo "iperf3 babeld: real flows and routing to compare with (no service is started)"
+    echo "dnsmasq-base nftables udhcpc: for up --attach, and a DHCP client to test it (no service is started)"
+    echo "qemu-system-x86 busybox-static: to boot the Linux guest of an example"
     echo "etcd-server etcd-client: for the manual's examples with a real cluster (no service is started)"
     echo "systemd: to check the unit file in the manual (no service is started)"
     echo "nginx: to run the proxy configuration in the manual (no service is started)"
