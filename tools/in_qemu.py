@@ -106,20 +106,11 @@ def found_programs() -> set[str]:
 
 def fetch_kernel() -> Path:
     """Download and unpack the distribution's kernel package, unless that is done already."""
-    for boot in BUILD.glob("linux-image-*/boot"):
-        return boot.parent
-    depends = run("apt-cache", "depends", "linux-image-amd64")
-    match = re.search(r"Depends: (linux-image-\S+)", depends)
-    if match is None:
-        sys.exit("in_qemu: apt knows no linux-image-amd64, which is Debian's name for its kernel")
-    BUILD.mkdir(parents=True, exist_ok=True)
-    run("apt-get", "download", match[1], at=BUILD)
-    (package,) = BUILD.glob(f"{match[1]}_*.deb")
-    unpacked = BUILD / "unpacking"
-    shutil.rmtree(unpacked, ignore_errors=True)
-    run("dpkg-deb", "--extract", str(package), str(unpacked))
-    package.unlink()
-    return unpacked.rename(BUILD / match[1])
+    kernel = BUILD / "kernel"
+    if not kernel.exists():
+        BUILD.mkdir(parents=True, exist_ok=True)
+        run("sh", str(CHECKOUT / "examples" / "guest" / "fetch_kernel.sh"), str(kernel))
+    return kernel
 
 
 def pack_initramfs(kernel: Path, out: Path, command: list[str]) -> Path:
@@ -197,12 +188,10 @@ def boot(images: Path, initramfs: Path, out: Path, memory_mb: int, timeout_s: fl
     return int(status.read_text()) if status.exists() else 1
 
 
-def run(*command: str, at: Path | None = None) -> str:
-    """Run a command and return its output. Exits if it fails."""
-    done = subprocess.run(command, cwd=at, stdout=subprocess.PIPE, text=True, check=False)
-    if done.returncode:
+def run(*command: str) -> None:
+    """Run a command. Exits if it fails."""
+    if subprocess.run(command, check=False).returncode:
         sys.exit(f"in_qemu: {shlex.join(command)} failed")
-    return done.stdout
 
 
 if __name__ == "__main__":
