@@ -220,6 +220,7 @@ def up(
     cli: bool = False,
     ports: Mapping[str, int] | None = None,
     outward: Sequence[str] = (),
+    attach: Sequence[str] = (),
     token: str = "",
     keep: Path | str | None = None,
     ready: Callable[[list[Endpoint]], None] = lambda _: None,
@@ -236,11 +237,14 @@ def up(
         ports: ports on 127.0.0.1 by endpoint name, such as `{"http": 9000}`. The rest are chosen.
         outward: ports of devices that lead to your own services, such as `["sink:1883=localhost:1883"]`.
             UDP is written `sink:9000/udp=...`.
+        attach: spare interfaces of this machine to put behind devices, such as `["cam1=eth1"]`. Each serves
+            DHCP to the boards on it, and is returned at the end. Needs root.
         token: what everyone but the owner needs for HTTP and Redis. If it is empty, they are refused.
         keep: a folder that saves the devices' data for the next `up`. Without one the data is deleted at the
             end, unless the network fails.
         ready: called with all endpoints once the network is up.
-        fabric: `"mininet"`, or `"simulation"`, which needs no root but lacks `cli`, `outward` and `keep`.
+        fabric: `"mininet"`, or `"simulation"`, which needs no root but lacks `cli`, `outward`, `attach`
+            and `keep`.
         speed: the simulated seconds per second, 1 by default. 0 starts the simulation paused.
         compare: simulate all of the spec's architectures in step. The ports lead to `architecture`.
 
@@ -248,7 +252,8 @@ def up(
     """
     from topologies.running.live_networks.live import check_fabric, keep_up, live_enforcer
 
-    check_fabric(fabric, speed, {"--cli": cli, "--outward": outward, "--dir": keep}, compare=compare)
+    mininet_options = {"--cli": cli, "--outward": outward, "--attach": attach, "--dir": keep}
+    check_fabric(fabric, speed, mininet_options, compare=compare)
     source = source_of(spec, architecture or ())
     experiment = single_experiment(source, seed, settings, unending=True)
     if fabric == "simulation":
@@ -284,6 +289,7 @@ def up(
             say=say,
             ports=ports,
             outward=outward,
+            attach=attach,
             token=token,
             ready=ready,
             keep=folder,

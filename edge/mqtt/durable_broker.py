@@ -11,7 +11,7 @@ mosquitto alone loses acknowledged messages in five ways, whatever its settings:
 - It does not save a session that began with Clean Start. See `edge.mqtt.clean_start`.
 
 Connecting with a sink's identifier would take over or discard its queue, so the proxy refuses that to local
-users other than the network's owner.
+users other than the network's owner, and to attached boards.
 
 The proxy changes no bytes but that flag. It ends when mosquitto ends, and mosquitto is killed with it.
 
@@ -48,7 +48,7 @@ from edge.mqtt.packet_scanner import ACKNOWLEDGEMENTS, CONNECT, PUBLISH, PacketS
 from edge.mqtt.saved_sessions import DATABASE_FILE, restart_expiry, subscribed_filters
 from edge.mqtt.sink_queue import Admissions, SinkQueue
 from underlay.kernel.processes import die_with_parent
-from underlay.kernel.users import GUEST_IP
+from underlay.kernel.users import BOARD_PORTS, GUEST_IP
 from underlay.security.run_certificates import CHAIN_FILE, KEY_FILE
 
 DELIVERED_SAVE_S = 1.0
@@ -271,7 +271,7 @@ class _Proxy:
         self._log.on_client(
             peer[0] if peer else "an unknown address", to_broker.get_extra_info("sockname")[1]
         )
-        is_guest = peer is None or peer[0] == GUEST_IP
+        is_guest = peer is None or peer[0] == GUEST_IP or peer[1] in BOARD_PORTS
         reserved = self._queue.client_ids if is_guest else ()
         admissions = Admissions(self._queue)
 

@@ -13,7 +13,7 @@ Start at `experiment`, which is one architecture of a spec. `plan` turns it into
 - What load is expected? `load`, with `airtime`.
 - What is each device taken to be, and which of that is a default? `device_cards`.
 - What is recorded for the metrics and the map? `run_manifest`, `run_schedule`, `usage` and `site`.
-- What does `birdhouse up` add? `deployment`, `endpoint` and `outward`; with kept data: `resumption`.
+- What does `birdhouse up` add? `deployment`, `endpoint`, `outward`, `attach`; with kept data: `resumption`.
 - What bounds the memory of the live quickstart? `quickstart_retention`.
 - What runs on a network of only the user's own hosts? `plain`.
 """

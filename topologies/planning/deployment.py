@@ -99,8 +99,8 @@ def _with_names(plan: Plan, experiment: Experiment) -> Plan:
     topology = experiment.topology
     roles = {name: str(role) for name, role in topology.roles.items()}
     served = Served(
-        mqtt=dict.fromkeys(_devices_running(plan, MQTT), MQTT_PORT),
-        coap=dict.fromkeys(_devices_running(plan, COAP), COAP_PORT),
+        mqtt=dict.fromkeys(devices_running(plan, MQTT), MQTT_PORT),
+        coap=dict.fromkeys(devices_running(plan, COAP), COAP_PORT),
         # Upstream gateways cannot replace a sink's gateway, so they are not listed for the service.
         http={sink: (HTTP_PORT, 1) for sink in topology.sinks if sink in experiment.gateways},
     )
@@ -212,10 +212,10 @@ def _built_in_ports(experiment: Experiment, plan: Plan) -> list[PortRequest]:
 
     endpoints = _one_each("http", gateways, HTTP_PORT, HTTP_PORT, "tcp")
     brokers = list(experiment.brokers[:1])
-    if hub not in brokers and hub in _devices_running(plan, MQTT):  # as for a gateway's MQTT destination
+    if hub not in brokers and hub in devices_running(plan, MQTT):  # as for a gateway's MQTT destination
         brokers.append(hub)
     endpoints += _one_each("mqtt", brokers, MQTT_PORT, MQTT_PORT, "tcp")
-    coap_servers = _devices_running(plan, COAP)
+    coap_servers = devices_running(plan, COAP)
     for device in (hub, *experiment.sources):
         if device in coap_servers:
             endpoints.append(PortRequest("coap", device, COAP_PORT, COAP_PORT, ("udp",)))
@@ -223,7 +223,7 @@ def _built_in_ports(experiment: Experiment, plan: Plan) -> list[PortRequest]:
     for request in _one_each("coap-ingest", gateways, COAP_PORT, LOCAL_INGEST_PORT, "udp"):
         if any(node.name == COAP_INGEST for node in plan.devices[request.device].nodes):
             endpoints.append(request)
-    endpoints += _one_each("dns", _devices_running(plan, DNS), DNS_PORT, LOCAL_DNS_PORT, "udp", "tcp")
+    endpoints += _one_each("dns", devices_running(plan, DNS), DNS_PORT, LOCAL_DNS_PORT, "udp", "tcp")
     return endpoints + _redis_ports(experiment)
 
 
@@ -340,7 +340,7 @@ def _with_user_port(request: PortRequest, ports: Mapping[str, int]) -> PortReque
     return msgspec.structs.replace(request, local_port=ports[request.name], exact_port=True)
 
 
-def _devices_running(plan: Plan, name: str) -> list[str]:
+def devices_running(plan: Plan, name: str) -> list[str]:
     """Devices with a binding or a program of that name."""
     devices: list[str] = []
     for device, device_plan in plan.devices.items():

@@ -159,6 +159,7 @@ def set_link(
     segments_max: int | None = None,
     master: int | None = None,
     name: str | None = None,
+    namespace_fd: int | None = None,
     ipv4: Mapping[int, int] | None = None,
 ) -> Request:
     """Change an interface; None leaves a property as it is.
@@ -167,6 +168,7 @@ def set_link(
         queue_frames: txqueuelen; on a TAP, how many frames may wait to be read.
         segments_max: how many TCP segments the kernel may hand it as one packet.
         master: index of the bridge it is a port of; 0 takes it off.
+        namespace_fd: move it to this namespace, before the other changes.
         ipv4: per-interface settings, such as `IPV4_FORWARDING`.
     """
     if up is None:
@@ -185,6 +187,7 @@ def set_link(
         _IFLA_TXQLEN: queue_frames,
         _IFLA_GSO_MAX_SEGS: segments_max,
         _IFLA_MASTER: master,
+        _IFLA_NET_NS_FD: namespace_fd,
     }
     for kind, number in numbers.items():
         if number is not None:

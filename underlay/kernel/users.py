@@ -10,6 +10,8 @@ from underlay.kernel.system import is_root
 
 GUEST_IP = "127.0.0.254"
 """The source address, inside a device, of forwarded connections that a user other than the owner made."""
+BOARD_PORTS = range(61_000, 65_536)
+"""The source ports of attached boards, which share a device's address. Linux itself chooses lower ones."""
 
 
 class User(NamedTuple):

@@ -16,9 +16,12 @@ from subprocess import list2cmdline  # noqa: TID251 - only quotes words
 
 _INSTALLERS = {"debian": "sudo apt-get install", "fedora": "sudo dnf install", "macos": "brew install"}
 _SYSTEM_PACKAGES = {
+    "dnsmasq": {"debian": "dnsmasq-base", "fedora": "dnsmasq"},
+    "ip": {"debian": "iproute2", "fedora": "iproute"},
     "libfaketime": {"debian": "libfaketime", "fedora": "libfaketime"},
     "Mininet": {"debian": "mininet"},
     "mosquitto": {"debian": "mosquitto", "fedora": "mosquitto", "macos": "mosquitto"},
+    "nft": {"debian": "nftables", "fedora": "nftables"},
     "Noto fonts": {"debian": "fonts-noto"},
     "strace": {"debian": "strace", "fedora": "strace"},
 }

@@ -67,6 +67,14 @@ def up(
             help="Relay a device's port, or PORT/udp, to your own service; repeatable.",
         ),
     ] = None,
+    attach: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--attach",
+            metavar="DEVICE=INTERFACE",
+            help="Put the boards on a spare interface behind a device, and serve DHCP there; repeatable.",
+        ),
+    ] = None,
     fabric: Annotated[
         str, typer.Option(metavar="NAME", help="mininet, or simulation, which needs no privileges.")
     ] = "mininet",
@@ -89,6 +97,7 @@ def up(
         cli=cli,
         ports=parse_ports(port or []),
         outward=outward or (),
+        attach=attach or (),
         token=read_token(token, token_file),
         keep=keep,
         ready=lambda endpoints: print_endpoints(endpoints, as_json),
@@ -205,11 +214,13 @@ def clean(
 ) -> None:
     """Remove the leftovers of your killed runs in or below this directory.
 
-    Runs in progress are not touched. Use sudo if the killed run was started with sudo.
+    This also returns the interfaces of --attach. Runs in progress are not touched. Use sudo if the killed
+    run was started with sudo.
     """
     if not LINUX:
         return
     from underlay.emulation.run.cleanup import leftovers, remove
+    from underlay.emulation.run.lending import loans, return_interfaces
 
     abandoned_runs = leftovers()
     runs_to_remove = [
@@ -218,6 +229,9 @@ def clean(
     paths = [path for leftover in runs_to_remove for path in leftover.paths]
     for path in paths:
         print(f"to remove: {path}")
+    for leftover in runs_to_remove:
+        for loan in loans(leftover.directory).values():
+            print(f"to return: {loan.name}")
     if len(runs_to_remove) < len(abandoned_runs):
         print("killed runs of other users or directories are left alone; --all --dry-run lists them")
     if dry_run:
@@ -226,6 +240,8 @@ def clean(
     if needs_consent and sys.stdin.isatty() and not typer.confirm("Remove these?"):
         return
     for leftover in runs_to_remove:
+        for name in return_interfaces(leftover.directory):
+            print(f"returned {name}")
         for path in remove(leftover.directory):
             print(f"removed {path}")
 

@@ -49,6 +49,7 @@ def keep_up(
     say: OnMessage,
     ports: Mapping[str, int] | None = None,
     outward: Sequence[str] = (),
+    attach: Sequence[str] = (),
     token: str = "",
     ready: Callable[[list[Endpoint]], None] = lambda _: None,
     keep: Path | None = None,
@@ -62,6 +63,7 @@ def keep_up(
     Without `keep` the data goes into that folder, which the caller removes.
     """
     from topologies.planning import deployment  # imports FastAPI
+    from topologies.planning.attach import attachments
     from topologies.planning.outward import outward_ports
     from topologies.running.live_networks.data_folder import kept_folder, temporary_folder
     from underlay.emulation.run.fabric import Emulation
@@ -91,6 +93,7 @@ def keep_up(
             chosen_ports.update(ports or {})
             wanted_ports = deployment.ports_to_forward(experiment, plan, chosen_ports)
         relayed = outward_ports(outward, plan, wanted_ports)
+        attached = attachments(attach, experiment, plan, relayed, factor)
         # A destination may start later. If an endpoint took its port, the traffic would come back in.
         forwarded = bind_ports(wanted_ports, reserved=[port.destination for port in relayed])
         plan = deployment.with_redis_listeners(plan, forwarded, token)
@@ -117,6 +120,8 @@ def keep_up(
             folder.begin(start)
             commands = command_diagnostics(experiment.spec, experiment.options, experiment.folder)
             report(visible((*experiment.topology.diagnostics, *commands), experiment.spec.ignore))
+            for attachment in attached:
+                say(str(attachment))
             if not unattended:
                 say("coming up" if folder.last is None else f"coming up with the data in {folder.path}")
             Emulation().run(
@@ -128,6 +133,7 @@ def keep_up(
                 enforcer=enforcer,
                 ways=forwarded,
                 outward=relayed,
+                attach=attached,
                 on_start=on_start,
                 on_notice=say,
                 persistent=True,

@@ -24,6 +24,7 @@ def live(
     settings: Mapping[str, Any] | None = None,
     ports: Mapping[str, int] | None = None,
     outward: Sequence[str] = (),
+    attach: Sequence[str] = (),
     token: str = "",
     keep: Path | str | None = None,
     timeout_s: float = 120.0,
@@ -52,6 +53,7 @@ def live(
         pcap=bool(pcap),
         ports={name: whole(port, f"ports.{name}") for name, port in (ports or {}).items()},
         outward=outward,
+        attach=attach,
         token=token,
         keep=None if keep is None else Path(keep).absolute(),
     )

@@ -88,6 +88,7 @@ def _run(launch: Launch, channel: Connection, scratch: Path) -> None:
                 say=print,
                 ports=launch.ports,
                 outward=launch.outward,
+                attach=launch.attach,
                 token=launch.token,
                 ready=ready,
                 keep=launch.keep,

@@ -45,6 +45,7 @@ class Launch(msgspec.Struct, frozen=True):
     pcap: bool
     ports: dict[str, int]
     outward: Sequence[str]
+    attach: Sequence[str]
     token: str
     keep: Path | None
 

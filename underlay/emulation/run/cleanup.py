@@ -2,7 +2,8 @@
 
 Each active run has a state folder with its journal and control socket. A path is recorded before it is
 created. The owner is identified by process id, start time and boot id, never by a name pattern. Processes,
-interfaces and namespaces need no record, because they end with the runner (`kernel.processes`).
+interfaces and namespaces need no record, because they end with the runner (`kernel.processes`). Only a
+borrowed interface has one, which `lending` keeps in the state folder.
 
 The *runner* is the process that starts a run and waits for it (`fabric`).
 """
@@ -21,6 +22,7 @@ from typing import Literal
 
 import msgspec
 
+from underlay.emulation.run.lending import return_interfaces
 from underlay.emulation.run.ownership import chown_entry_to_sudo_user
 from underlay.errors import InputError
 from underlay.kernel import cgroups
@@ -194,6 +196,7 @@ def location(run: str) -> str:
 
 def remove(directory: Path, *, keep_logs: bool = False) -> list[str]:
     """Remove what a journal records and then the journal; returns the paths that were still there."""
+    return_interfaces(directory)
     entries = list(_entries(directory))
     finished = any(entry.kind == "finished" for entry in entries)
     unwanted = set(_unwanted(directory, entries, keep_logs))

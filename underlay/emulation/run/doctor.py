@@ -17,6 +17,7 @@ import msgspec
 from msgspec.structs import replace
 
 from underlay.emulation.run import sync_delay
+from underlay.emulation.run.board_router import PROGRAMS, missing_programs
 from underlay.emulation.run.program_clock import installed_library
 from underlay.errors import BirdhouseError, Unavailable
 from underlay.kernel import cgroups, disk_image
@@ -303,6 +304,15 @@ def _fault_tools() -> Finding:
     return Finding("fault tools", not missing, detail, "extra", system_package_hint(*tools))
 
 
+def _attach_tools() -> Finding:
+    missing = missing_programs()
+    if missing:
+        detail = f"missing: {' '.join(missing)}; only `up --attach` needs this"
+    else:
+        detail = "`up --attach` can serve a board"
+    return Finding("attach tools", not missing, detail, "extra", system_package_hint(*(missing or PROGRAMS)))
+
+
 def _with_strace_attached(installed: Finding) -> Finding:
     problem = _problem_in_namespaces(sync_delay.obstacle)
     if problem:
@@ -341,7 +351,8 @@ def _cores() -> Finding:
 _PROBES: tuple[Callable[[], Finding], ...] = (
     _root, partial(_package, "Mininet", "underlay.emulation.mininet.upstream"),
     partial(_package, "uvloop", "uvloop"), _namespaces, _taps, _pidfds, _mosquitto,
-    _cores, _realtime, _control_groups, _disk_images, _fault_tools, _buffers, _mnexec, _netem, _htb,
+    _cores, _realtime, _control_groups, _disk_images, _fault_tools, _attach_tools, _buffers, _mnexec,
+    _netem, _htb,
 )  # fmt: skip
 
 _RTM_NEWQDISC = 36

@@ -20,8 +20,10 @@ from typing import TYPE_CHECKING, NoReturn
 
 import msgspec
 
+from underlay.emulation.run.board_router import Attachment, BoardRouter
 from underlay.emulation.run.cleanup import Journal
 from underlay.emulation.run.control import add_system_path
+from underlay.emulation.run.lending import borrowed
 from underlay.emulation.run.messages import Ended, Notice, Started
 from underlay.emulation.run.program_disk import refusal, shared_disks, unpack_disks
 from underlay.errors import BirdhouseError, InputError, RunFailed, Unavailable
@@ -56,6 +58,7 @@ class Emulation:
         enforcer: EnforcerName = "ether",
         ways: Sequence[PortForward] = (),
         outward: Sequence[OutwardPort] = (),
+        attach: Sequence[Attachment] = (),
         on_start: Callable[[], None] = lambda: None,
         on_notice: Callable[[str], None] | None = None,
         persistent: bool = False,
@@ -75,6 +78,7 @@ class Emulation:
             enforcer: the link emulator to use.
             ways: local ports to forward to devices during the run.
             outward: ports of devices that lead to services outside the emulation.
+            attach: interfaces of this machine to put behind devices during the run.
             on_start: called when the run's clock starts.
             on_notice: called with a line for the user, such as a process's death; default: print to stderr.
             persistent: the caller owns `folder`. Devices start from the disks in it, and nothing is removed.
@@ -105,20 +109,29 @@ class Emulation:
         emulator = LINK_EMULATORS[enforcer]
         emulator.check_plan(plan, pcap=pcap)
         layout = Layout(folder, plan.trace_bytes_max)
-        options = Options(
-            emulator,
-            verify,
-            pcap,
-            cli,
-            tuple(ways),
-            stop_if_late,
-            warmup_s,
-            tuple(outward),
-            pause_limit_s(deadline_s),
-        )
         runner_end, supervisor_end = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         requests, supplier = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-        with runner_end, supervisor_end, requests, supplier, _ended_by_sigterm(), Journal.open() as journal:
+        with (
+            runner_end,
+            supervisor_end,
+            requests,
+            supplier,
+            _ended_by_sigterm(),
+            Journal.open() as journal,
+            borrowed([attachment.interface for attachment in attach], journal.directory) as namespaces,
+        ):
+            options = Options(
+                emulator,
+                verify,
+                pcap,
+                cli,
+                tuple(ways),
+                stop_if_late,
+                warmup_s,
+                tuple(outward),
+                pause_limit_s(deadline_s),
+                tuple(map(BoardRouter, attach, namespaces, range(len(attach)))),
+            )
             journal.record("location", folder)
             if persistent:
                 layout.reuse()

@@ -19,6 +19,7 @@ import signal
 from collections.abc import Callable, Collection, Sequence
 from typing import Any, Protocol
 
+from underlay.emulation.run.board_router import BoardRouter
 from underlay.emulation.run.nodes_process import NodesProcess, cause_of
 from underlay.emulation.run.outward import OutwardRelay
 from underlay.emulation.run.processor import Processor
@@ -113,6 +114,7 @@ class Machine:
         self._nodes = NodesProcess(reactor, self._on_message)
         self.program_faults = ProgramFaults(programs, host.namespace, clock, self._own_pids)
         self.outward: OutwardRelay | None = None
+        self.board_routers: list[BoardRouter] = []
         self.incarnation = 0
         self.up = False
         self.paused = False
@@ -150,6 +152,8 @@ class Machine:
         self.paused = False
         self._powering_on = True
         self.incarnation += 1
+        for router in self.board_routers:
+            router.set_forwarding(on=True)
         for service in self._services.values():
             if service.program.plan.ready_port is not None:
                 self._start_program(service)
@@ -300,6 +304,8 @@ class Machine:
 
         Cut the links first, or the peers will receive FIN or RST.
         """
+        for router in self.board_routers:
+            router.set_forwarding(on=False)
         self._unwatch_all()
         self._nodes.send_signal(signal.SIGKILL)
         with self.processor.unlimited(), self.program_faults.undelayed():

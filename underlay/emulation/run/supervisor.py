@@ -37,6 +37,7 @@ from underlay.emulation.mininet.unnumbered import (
     with_choices,
 )
 from underlay.emulation.run.assembly import Assembly
+from underlay.emulation.run.board_router import BoardRouter
 from underlay.emulation.run.cleanup import Journal
 from underlay.emulation.run.control import Answer, ControlServer, Request, namespaces_of
 from underlay.emulation.run.failures import Failures
@@ -101,6 +102,7 @@ class Options(msgspec.Struct, frozen=True):
     warmup_s: float = 0.0
     outward: tuple[OutwardPort, ...] = ()
     pause_max_s: float = PAUSE_MAX_S
+    board_routers: tuple[BoardRouter, ...] = ()
 
 
 class Supervisor:
@@ -235,6 +237,10 @@ class Supervisor:
             programs = {name: machine.programs for name, machine in self._machines.items()}
             self._log_follower = LogFollower(programs, self._plan.watched_texts, self._reactor)
             self._add_outward_relays()
+            for router in self._options.board_routers:
+                machine = self._machines[router.attachment.device]
+                router.start(machine.host.namespace, self._addresses, self._layout.logs)
+                machine.board_routers.append(router)
             self._attach_emulator(network, routes)
             self._silence_idle_media()
         except BaseException:
