@@ -12,6 +12,7 @@ from edge.coap.messages import PORT as COAP_PORT
 from edge.mqtt.packets import TLS_PORT
 from topologies.planning.deployment import MQTT, MQTT_PORT, devices_running
 from topologies.planning.experiment import Experiment
+from topologies.spec.architectures.star import StarOptions
 from underlay.emulation.run.board_router import Attachment, OpenPort, missing_programs
 from underlay.emulation.run.outward import OutwardPort
 from underlay.emulation.run.spare_interfaces import KEY, find_spare
@@ -38,6 +39,11 @@ def attachments(
     if dilation != 1:
         problem = f"a board runs in real time, but this network is dilated by {dilation:g}"
         raise InputError(problem, key=KEY, hint="use --dilation 1")
+    options = experiment.options
+    if isinstance(options, StarOptions) and not options.queues_for_sink:
+        # Only `edge.mqtt.durable_broker` reserves the sink's client identifier.
+        problem = "a board could take over the sink's MQTT session"
+        raise InputError(problem, key=KEY, hint="set star.persistent = true, and star.qos to 1 or 2")
     if not is_root():
         raise InputError("only root can move an interface", key=KEY, hint="use sudo")
     missing = missing_programs()

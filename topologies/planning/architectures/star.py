@@ -262,7 +262,7 @@ class _Clients:
         self._experiment = experiment
         self._options = options
         self._brokers = brokers
-        self.durable = experiment.unending and options.persistent and options.qos > 0
+        self.durable = experiment.unending and options.queues_for_sink
         clients = dict.fromkeys((*experiment.sources, *experiment.subscribers))
         network = experiment.topology.network
         self._barriers = Barriers(network)

@@ -104,6 +104,11 @@ class StarOptions(Options, frozen=True):
     def viewers_unserved(self) -> str:
         return "" if self.retain else "the broker retains no messages"
 
+    @property
+    def queues_for_sink(self) -> bool:
+        """Whether the broker keeps messages while the sink is away."""
+        return self.persistent and self.qos > 0
+
     def broker_capacity_bytes(self, all_queues_bytes: int) -> int:
         """`broker_queue_bytes`, or its default for sources whose queues have that total size."""
         all_queues = max(BROKER_QUEUE_BYTES_MIN, all_queues_bytes)

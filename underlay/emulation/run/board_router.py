@@ -126,7 +126,8 @@ class BoardRouter:
             f"--address=/#/{ANY_NAME_IP}", f"--dhcp-range={SUBNET}.10,{SUBNET}.250,1h",
             "--dhcp-authoritative", "--dhcp-ignore-names", "--leasefile-ro", "--no-ping",
         ]  # fmt: skip
-        with self._namespace.enter(), log.open("wb") as output:
+        log.unlink(missing_ok=True)  # An earlier start would look like this one.
+        with self._namespace.enter(), log.open("ab") as output:
             self._dnsmasq = subprocess.Popen(
                 command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, start_new_session=True
             )

@@ -10,13 +10,13 @@ The runner returns the interfaces. If it is killed, a guard process does. If bot
 
 from __future__ import annotations
 
-import errno
 import fcntl
 import gc
 import os
 import select
 import shutil
 import signal
+import socket
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path
@@ -105,17 +105,24 @@ def _borrow(name: str, namespace: Namespace, folder: Path) -> None:
 
 def _move_home(loan: Loan, folder: Path) -> list[str]:
     """Return the interface's name at home, or nothing if it was unplugged or never taken."""
-    with closing(Namespace(os.open(folder / _AWAY, os.O_RDONLY))) as away, (folder / _HOME).open() as home:
+    with (
+        closing(Namespace(os.open(folder / _AWAY, os.O_RDONLY))) as away,
+        closing(Namespace(os.open(folder / _HOME, os.O_RDONLY))) as home,
+    ):
         link = away.links().get(BORROWED)
         if link is None:
             return []
-        try:
-            away.submit(set_link(link.number, namespace_fd=home.fileno(), name=loan.name, up=loan.up))
-        except NetlinkError as error:
-            if error.errno != errno.EEXIST or BORROWED in away.links():
-                raise
-            return [BORROWED]  # It has moved, but a newer interface has its name.
-    return [loan.name]
+        with home.enter():
+            name = _free_name(loan.name)
+        away.submit(set_link(link.number, namespace_fd=home.fd, name=name, up=loan.up))
+    return [name]
+
+
+def _free_name(wanted: str) -> str:
+    """A newer interface may have taken the name. Then choose `attached0`, or the next that is free."""
+    taken = {name for _, name in socket.if_nameindex()}
+    names = (wanted, *(f"{BORROWED}{number}" for number in range(len(taken))))
+    return next(name for name in names if name not in taken)
 
 
 def _guard(runner_pidfd: int, directory: Path) -> None:
