@@ -92,6 +92,7 @@ nav:
           - Bring a network up: failures/bring-up.md
           - Run your own program: failures/own-program.md
           - Test on a live network: failures/testing.md
+          - Attach a real device: failures/real-devices.md
           - A virtual machine: start/virtual-machine.md
           - Platforms: reference/platforms.md
       - Lists:

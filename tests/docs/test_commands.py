@@ -181,6 +181,12 @@ def test_mentioned_commands_exist(page):
                 assert {word for word in words if word.startswith("--")} <= {*options, "--help"}, line
 
 
+def test_no_test_attaches_an_interface_of_this_machine():
+    """The manual's `eth1` may exist here, so a block that attaches it must be `text`, which is never run."""
+    executed = [block for block in blocks(*PAGES) if block.language != "text"]
+    assert [block.text for block in executed if re.search(r"--attach|\battach\s*=", block.text)] == []
+
+
 def test_exempt_commands_are_still_in_the_manual():
     assert set(NOT_RUN) <= set(shown_commands(*PAGES))
 
