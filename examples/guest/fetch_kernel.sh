@@ -5,7 +5,7 @@ set -eu
 package=$(LC_ALL=C apt-cache depends linux-image-amd64 | sed -n 's/.*Depends: \(linux-image-.*\)/\1/p')
 if [ -z "$package" ]; then
     echo "apt knows no linux-image-amd64. This needs Debian on amd64, after apt-get update." >&2
-    exit 1
+    exit 100 # as apt does when the download fails
 fi
 
 # The folder appears only when it is complete.

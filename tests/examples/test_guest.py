@@ -9,17 +9,18 @@ import birdhouse
 from tests.docs.manual import ROOT
 from tests.needs import skip_or_fail
 
+APT_FAILED = 100
 BOOT_TIMEOUT_S = 180
 
 
 @pytest.fixture
 def example(tmp_path):
     """A copy of the example, with its guest built. That downloads the kernel, unless the checkout has it."""
-    kernel = subprocess.run(["apt-cache", "show", "linux-image-amd64"], capture_output=True, check=False)
-    if not kernel.stdout:
-        skip_or_fail("Debian's package linux-image-amd64")
     folder = shutil.copytree(ROOT / "examples/guest", tmp_path / "guest")
-    subprocess.run(["sh", folder / "build.sh"], check=True)
+    build = subprocess.run(["sh", folder / "build.sh"], check=False)
+    if build.returncode == APT_FAILED:
+        skip_or_fail("to download Debian's kernel with apt")
+    build.check_returncode()
     return folder
 
 
