@@ -55,8 +55,8 @@ def attachments(
 
 
 def open_ports(experiment: Experiment, plan: Plan, outward: Sequence[OutwardPort]) -> tuple[OpenPort, ...]:
-    """The devices' MQTT and CoAP, and then the `outward` ports. Of each kind, the preferred one is first."""
-    ports = []
+    """The `outward` ports, and then the devices' MQTT and CoAP. Of each kind, the preferred one is first."""
+    ports = [OpenPort(port.device, port.port, port.transport) for port in outward]
     if not plan.plain:
         brokers = dict.fromkeys((*experiment.brokers, *devices_running(plan, MQTT)))
         ports += [OpenPort(device, MQTT_PORT, "tcp") for device in brokers]
@@ -65,7 +65,6 @@ def open_ports(experiment: Experiment, plan: Plan, outward: Sequence[OutwardPort
         # Gateways come first, because they store what a board posts.
         servers = dict.fromkeys((*experiment.gateways, *devices_running(plan, COAP)))
         ports += [OpenPort(device, COAP_PORT, "udp") for device in servers]
-    ports += [OpenPort(port.device, port.port, port.transport) for port in outward]
     return tuple(ports)
 
 

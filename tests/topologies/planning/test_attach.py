@@ -47,10 +47,10 @@ def test_the_open_ports_follow_the_spec(spec, architecture, expected):
     assert [f"{port.device}:{port.port}" for port in attachment.ports] == expected.split()
 
 
-def test_the_notice_names_where_a_fixed_address_leads():
+def test_a_fixed_address_leads_to_an_outward_port_before_a_built_in_one():
     (attachment,) = parsed(["cam1=eth1"], outward=["sink:1883=127.0.0.1:1", "cam1:9/udp=127.0.0.1:1"])
     assert str(attachment).startswith("eth1 will serve DHCP")
-    assert str(attachment).endswith("behind cam1, and reaches hub:1883/tcp, cam1:9/udp")
+    assert str(attachment).endswith("behind cam1, and reaches sink:1883/tcp, cam1:9/udp")
 
 
 @pytest.mark.parametrize(

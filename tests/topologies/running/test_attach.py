@@ -139,6 +139,20 @@ def test_a_board_is_a_stranger_on_any_device(tmp_path):
         until(lambda: boards["hub"].publish("hub", "again"))
 
 
+def test_a_fixed_address_leads_to_the_users_broker_although_the_star_has_one(tmp_path):
+    board = Board("eth1", tmp_path)
+    with socket.create_server(("127.0.0.1", 0)) as broker:
+        broker.settimeout(PATIENCE_S)
+        outward = [f"sink:1883=127.0.0.1:{broker.getsockname()[1]}"]
+        with birdhouse.live(STAR, attach=["cam1=eth1"], outward=outward):
+            board.lease()
+            with board.socket() as client:
+                client.connect((FIXED_IP, 1883))
+                with broker.accept()[0] as connection:
+                    connection.send(b"hello")
+                    assert client.recv(9) == b"hello"
+
+
 def test_only_outward_ports_and_only_ipv4_pass_in_a_plain_network(tmp_path):
     board = Board(ODD_NAME, tmp_path)
     with socket.create_server(("127.0.0.1", 0)) as tcp, socket.socket(type=socket.SOCK_DGRAM) as udp:

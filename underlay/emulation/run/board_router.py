@@ -149,9 +149,10 @@ def _router_rules(attachment: Attachment, addresses: Mapping[str, str], uplink_i
         f"{port.transport} dport {port.port} dnat to {addresses[port.device]}"
         for port in attachment.default_ports()
     ]
-    if attachment.ports:
+    remote = [port.device for port in attachment.ports if port.device != attachment.device]
+    if remote:
         # Firmware pings a fixed address to test its uplink.
-        target = addresses[attachment.ports[0].device]
+        target = addresses[remote[0]]
         redirects.append(f"icmp type echo-request ip daddr != {{ {ROUTER_IP}, {devices} }} dnat to {target}")
     return f"""
 table ip6 board {{

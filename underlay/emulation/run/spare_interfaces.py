@@ -25,7 +25,7 @@ def find_spare(name: str) -> Spare:
     links = _ip("-details", "address")
     link = next((link for link in links if link.get("ifname") == name), None)
     if link is None:
-        hint = "`ip link` lists them; `birdhouse clean --all` returns one that a killed network took"
+        hint = "`ip link` lists them; if a killed network took it, run `birdhouse clean` in its folder"
         raise InputError(f"this machine has no interface {name!r}", key=KEY, hint=hint)
     reason = _reason_to_keep(link, links)
     if reason is not None:
