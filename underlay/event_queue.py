@@ -48,6 +48,11 @@ class EventQueue:
             return min(next_s, self.imminent[0][0])
         return next_s
 
+    def next_s_except(self, sequence: int | None) -> float:
+        """Like `next_s`, but without the event that has this sequence number."""
+        earliest = (*self.heap[:3], *self.imminent[:3])  # A heap's second entry is a child of its first.
+        return min((entry[0] for entry in earliest if entry[1] != sequence), default=inf)
+
     def at(self, t_s: float, call: Call, a: Any = None, b: Any = None, over: object = None) -> None:
         """Schedule `call(a, b)` at `t_s`, which must not be in the past."""
         heappush(self.heap, (t_s, next(self.sequence), call, a, b, over))

@@ -18,7 +18,7 @@ from math import inf
 import msgspec
 
 from edge.mqtt.messages import NO_MATCHING_SUBSCRIBERS, QUOTA_EXCEEDED, VIEWERS_SUFFIX, topic_matches
-from edge.mqtt.model_client import SILENCE_KEEPALIVES, last_progress_s
+from edge.mqtt.model_client import SILENCE_KEEPALIVES, last_progress_s, silence_timer
 from edge.mqtt.packets import (
     MQTT,
     MQTT_5,
@@ -242,7 +242,7 @@ class ModelBroker(Node, Holder):
         _resume_exchanges(ctx, link, session)
         self._fill(ctx, session)
         if session.keepalive_s:
-            ctx.set_timer(("alive", client_id), SILENCE_KEEPALIVES * session.keepalive_s)
+            ctx.set_timer(silence_timer(client_id), SILENCE_KEEPALIVES * session.keepalive_s)
 
     def _negotiate(self, session: Session, packet: ConnectPacket) -> None:
         """Take a session's settings from the CONNECT. Only MQTT 5 can ask for an expiry and a window."""
@@ -263,7 +263,7 @@ class ModelBroker(Node, Holder):
         link.heard_s = max(link.heard_s, part_received_s)
         left_s = link.heard_s + SILENCE_KEEPALIVES * session.keepalive_s - ctx.now
         if left_s > 0:
-            ctx.set_timer(("alive", session.client_id), left_s)
+            ctx.set_timer(silence_timer(session.client_id), left_s)
         else:
             ctx.send(link.peer, Closed(link.number))
             self._drop(ctx, session.client_id)
@@ -272,7 +272,7 @@ class ModelBroker(Node, Holder):
         """Remove the connection. The session remains until it expires."""
         link = self._links.pop(client_id)
         del self._clients[link.peer][link.number]
-        ctx.cancel_timer(("alive", client_id))
+        ctx.cancel_timer(silence_timer(client_id))
         session = self._database.sessions[client_id]
         if session.expiry_s:
             ctx.set_timer(("expire", client_id), session.expiry_s)

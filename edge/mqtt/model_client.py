@@ -147,6 +147,7 @@ class Connection:
         self._peer = address(broker, BROKER)
         self._version = version
         self._phase: Literal["closed", "connecting", "connected"] = "closed"
+        self._client_id = ""
         self._keepalive_s = 0
         self._heard_s = 0.0
         self._pinged_s = 0.0
@@ -172,6 +173,7 @@ class Connection:
         """Start a connection attempt. `number` must be unique."""
         self.number = number
         self._phase = "connecting"
+        self._client_id = request.client_id
         self._keepalive_s = request.keepalive_s
         self._ping_lead_s = request.ping_lead_s
         self._watchdog = Watchdog.of(request, ctx.now)
@@ -413,12 +415,26 @@ class Connection:
             self._on_lost(ctx, "keepalive")
             return
         if ctx.now >= self._pinged_s + self._keepalive_s and not self._unanswered:
+            if self._count_pings(ctx):
+                return
             self._unanswered = True
             self._pinged_s = ctx.now
             self._ping(ctx)
         ping_at_s = self._pinged_s + self._keepalive_s
         wake_s = min(silent_at_s, ping_at_s) if ping_at_s > ctx.now else silent_at_s
         ctx.set_timer(("alive", self.number), wake_s - ctx.now)
+
+    def _count_pings(self, ctx: Context) -> bool:
+        """Let the simulation count this ping and further ones. Return False if the ping must be sent."""
+        count_pings = getattr(ctx, "count_pings", None)  # only a context that simulates TCP has it
+        if count_pings is None:
+            return False
+        ping, pong = PingreqPacket(self.number), PingrespPacket(self.number)
+        pings = count_pings(self._peer, ping, pong, self._keepalive_s, silence_timer(self._client_id))
+        if pings:
+            self._pinged_s = ctx.now + (pings - 1) * self._keepalive_s
+            ctx.set_timer(("alive", self.number), self._pinged_s + self._keepalive_s - ctx.now)
+        return bool(pings)
 
     def _watch(self, ctx: Context, watchdog: Watchdog) -> None:
         left_s = watchdog.due_s(self._heard_s, waiting=self._waiting) - ctx.now
@@ -486,6 +502,11 @@ class _Unacknowledged:
         duplicate = self.sent
         self.sent = True
         return msgspec.structs.replace(self.packet, connection=number, duplicate=duplicate)
+
+
+def silence_timer(client_id: str) -> Timer:
+    """The broker's timer that closes the connection of a silent client."""
+    return "alive", client_id
 
 
 def last_progress_s(ctx: Context, peer: Address) -> tuple[float, float]:

@@ -16,6 +16,7 @@ Start at `world`, which `fabric` runs. `scenario` builds small plans.
 - What hardware does it have? `computer`, `disk`
 - How does a message travel? `transport`, then `forwarding`, then `media`
 - How is TCP simulated? `streams`, with `tcp_sender`, `tcp_receiver` and `congestion`. TLS? `handshake`
+- Which keep-alives are only counted? `idle_pings`
 - When do faults happen? `schedule`, `message_faults`
 - How does it run by the wall clock? `pacer`, with `live_world` and `live_work`
 - What is recorded? `usage` and `peaks` for load, `drops` and `holdings` for observations, and `recording` for

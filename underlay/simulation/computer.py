@@ -104,6 +104,8 @@ class Computer:
         self.epoch_s = plan.epoch_s
         self.perform: Callable[[Any, str, Work], None] | None = None
         """If set, it does an incarnation's work elsewhere, and later calls `complete`."""
+        self.count_pings: Callable[..., int] | None = None
+        """`IdlePings.count`, in a run that allows it."""
         self.events = events
         self.listeners = listeners
         self.trace = trace
@@ -189,6 +191,10 @@ class Computer:
         disk.written_bytes = 0
         disk.busy_s = 0.0
         return record
+
+    def is_free(self) -> bool:
+        """Whether the device runs, and has finished all messages."""
+        return not self.paused and self._busy_until_s <= self.events.now
 
     def pause(self) -> None:
         self.paused = self.frozen = True

@@ -36,7 +36,9 @@ class Simulation:
                 (folder / message_log.FILE).open("wb") if plan.describe_message else nullcontext() as log,
                 rare_collections(),
             ):
-                world = World(plan, trace_file, check_codec=self._check_codec, message_file=log)
+                world = World(
+                    plan, trace_file, check_codec=self._check_codec, message_file=log, unattended=True
+                )
                 for time_s in pauses:
                     world.run_until(min(time_s, plan.duration_s))
                 world.run_until(plan.duration_s)

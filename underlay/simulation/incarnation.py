@@ -268,6 +268,13 @@ class Incarnation:
         notify = partial(self._deliver_soon, self.address, message)
         self._when_durable((self.streams.when_acknowledged, peer, notify))
 
+    def count_pings(
+        self, peer: Address, ping: Message, pong: Message, period_s: float, timeout: Timer
+    ) -> int:
+        """Also for those models; see `IdlePings.count`."""
+        count = self.host.count_pings
+        return count(self, peer, ping, pong, period_s, timeout) if count else 0
+
     def when_durable(self, message: Message) -> None:
         self._when_durable((self._deliver_soon, self.address, message))
 
@@ -328,6 +335,16 @@ class Incarnation:
         clock = self.host.clock.monotonic
         self._clock_offset_s: float = clock.read(0.0)
         self._clock_rate: float = 1.0 / clock.global_delay(1.0)
+
+    def timer_token(self, key: Timer) -> int | None:
+        """The sequence number of a pending timer's event."""
+        return self._timers.get(key)
+
+    def is_prompt(self, service_s_max: float) -> bool:
+        """Whether the node would answer a message at once, on a fast processor whose clock does not drift."""
+        if self._barrier is not None or self._clock_rate != 1.0:
+            return False
+        return self.host.service_s <= service_s_max and self.host.is_free()
 
     def shut_down(self) -> list[Stream]:
         """Cancel timers and work, and return the streams. Their peers have not been notified."""

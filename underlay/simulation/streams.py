@@ -199,6 +199,13 @@ class Streams:
             return inf, inf
         return now_s - stream.receiving_s, now_s - stream.sending_s
 
+    def idle_stream(self, peer: Address) -> Stream | None:
+        """The stream to `peer`, if it is open, has no TLS, and has nothing left to send or to acknowledge."""
+        stream = self._to.get(peer)
+        if stream is None or stream.state != OPEN or stream.handshake or stream.sender.waiting:
+            return None
+        return stream if stream.receiver.is_idle() else None
+
     def accept(self, client: Stream) -> None:
         """A peer's SYN arrived."""
         server = client.remote

@@ -112,6 +112,17 @@ class Receiver:
         self._duplicate = ()
         return self.next, sacks[:_SACKS_MAX]
 
+    def is_idle(self) -> bool:
+        return self._events.now - self._last_s > self._rtt.timeout_s
+
+    def count_segment(self, arrival_s: float, *, answered: bool) -> bool:
+        """Note a segment of `idle_pings`, `answered` at once or not. Return whether its ACK waits."""
+        ack_waits = self._interactive
+        self._quick_acks_left = _QUICK_ACKS - (2 if answered and not ack_waits else 1)
+        self._interactive = answered
+        self._last_s = arrival_s
+        return ack_waits
+
     def send_pending_ack(self) -> None:
         """Send the delayed ACK now, if there is one."""
         if self._due_s < inf:

@@ -190,6 +190,13 @@ class Sender:
                 break
         self._set_alarm()
 
+    def count_round_trip(self, sent_s: float, acknowledged_s: float) -> None:
+        """Note a segment of `idle_pings`."""
+        self._congestion.idle(sent_s - self._last_sent_s)
+        self._congestion.restart()
+        self._last_sent_s = sent_s
+        self.rtt.sample(acknowledged_s - sent_s, acknowledged_s)
+
     def acknowledged(self, ack: int, sacks: Ranges, echo_s: float) -> None:
         """Handle an ACK with its SACK ranges and echoed timestamp."""
         flight = self._flight

@@ -27,6 +27,7 @@ from underlay.simulation.drops import DropRecorder
 from underlay.simulation.forwarding import IpLayer
 from underlay.simulation.holdings import HoldingsRecorder
 from underlay.simulation.host import Host
+from underlay.simulation.idle_pings import IdlePings
 from underlay.simulation.incarnation import CheckedEndpoint, Endpoint
 from underlay.simulation.message_faults import MessageFaults, Rule
 from underlay.simulation.recording import Recorder
@@ -56,6 +57,8 @@ class World:
         tamper: rules that drop, duplicate or delay messages.
         message_file: receives the message log, if the plan has `describe_message`. It replaces `check_codec`.
         messages_from_s: when that log begins.
+        unattended: promises that the caller only runs the plan to its end. Idle pings are then counted,
+            unless a watcher or a message log needs them.
     """
 
     def __init__(
@@ -67,6 +70,7 @@ class World:
         tamper: Sequence[Rule] = (),
         message_file: BinaryIO | None = None,
         messages_from_s: float = 0.0,
+        unattended: bool = False,
     ) -> None:
         self.plan = plan
         self.events = EventQueue()
@@ -105,6 +109,10 @@ class World:
         elif check_codec:
             make_endpoint = CheckedEndpoint
         self._install(transports, make_endpoint)
+        if unattended and plan.usage_grid and plan.watcher is None and self._recorder is None:
+            pings = IdlePings(self.carrier, self.endpoints, plan.duration_s)
+            for host in self.hosts.values():
+                host.count_pings = pings.count
         schedule_faults(plan, self.events, self.state, self._trace, self._apply_planned)
         meters = Meters(self.events, self.carrier.media, self.hosts, self._active_hosts)
         self._usage: GriddedUsage | PeriodicUsage
