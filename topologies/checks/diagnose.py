@@ -71,6 +71,7 @@ def _of_spec(experiment: Experiment) -> Iterator[Diagnostic]:
     yield from defaults.unused_queues(experiment)
     yield from defaults.idle_hosts(experiment)
     yield from workload.sensors(experiment)
+    yield from workload.long_run(experiment)
     yield from workload.jobs(experiment)
     yield from workload.replays(experiment)
     yield from drifting_replays(experiment)

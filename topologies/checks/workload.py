@@ -23,6 +23,10 @@ from underlay.diagnostics import Diagnostic
 from underlay.power.energy import Power
 from underlay.power.sun import DAY_S
 
+_READING_COST_S = 0.0003
+"""The CPU time for one reading in a small star. Other architectures and larger networks mostly cost more."""
+_LONG_RUN_S = 3600.0
+
 
 def expected_observations(experiment: Experiment) -> dict[str, int]:
     """The approximate number of counted observations by kind, if no source fails."""
@@ -137,6 +141,20 @@ def sensors(experiment: Experiment) -> Iterator[Diagnostic]:
     if silent and spec.sensor and all(sensor.devices == "cam*" for sensor in spec.sensor):
         message = 'some birdhouses have no sensor, because sensor.devices is "cam*"'
         yield rules.NO_SENSOR(message, 'Use "*" for all birdhouses.', subjects=silent)
+
+
+def long_run(experiment: Experiment) -> Iterator[Diagnostic]:
+    """Warn if the readings alone would take over an hour to simulate."""
+    if experiment.unending:
+        return
+    readings = sum(expected_observations(experiment).values())
+    cost_s = readings * _READING_COST_S
+    if cost_s > _LONG_RUN_S:
+        yield rules.LONG_RUN(
+            f"simulating {readings:,} readings takes about {seconds(cost_s)}, "
+            f"at {_READING_COST_S * 1000:g} ms for each",
+            "Lower duration_s, raise sensor.N.period_s, or use fewer devices.",
+        )
 
 
 def jobs(experiment: Experiment) -> Iterator[Diagnostic]:

@@ -37,6 +37,7 @@ NEIGHBOUR_DETOUR = Rule("neighbour-detour", "warning", "`ctx.send` bypasses the 
 IDLE_HOSTS = Rule("idle-storage-hosts", "warning", "There are more storage hosts than replicas.")
 
 FEW_OBSERVATIONS = Rule("few-observations", "warning", "The measurement window may contain no observation.")
+LONG_RUN = Rule("long-run", "warning", "The spec has so many readings that simulating it takes hours.")
 NO_SENSOR = Rule("no-sensor", "warning", "The default `sensor.devices` matches only some of the birdhouses.")
 SERIES_UNUSED = Rule("series-unused", "warning", "A sensor's file has more series than there are birdhouses.")
 SERIES_TRUNCATED = Rule("series-truncated", "note", "The run ends before a replayed series does.")

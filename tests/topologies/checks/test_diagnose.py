@@ -78,6 +78,7 @@ PROBLEMS = [
     ),
     ("idle-storage-hosts", {"storage": {"kind": "paxos", "hosts": 7}}, {"storage.replicas": 7}),
     ("few-observations", {PERIOD: 60_000}, {PERIOD: 60}),
+    ("long-run", {"duration_s": "365d", PERIOD: 1}, {PERIOD: 60}),
 ]
 
 
