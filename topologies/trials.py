@@ -14,6 +14,7 @@ from topologies.metrics.records.trace_data import TraceData
 from topologies.planning.experiment import Experiment
 from topologies.planning.plan import build_plan
 from topologies.planning.run_manifest import finish_run, manifest_of
+from underlay.support.stages import announce
 
 _SIMULATION = FabricChoice("simulation", "simulation", "simulation", "a trial")
 _VALID = EmulationValidity("valid", "the simulation's links are the model itself")
@@ -59,6 +60,7 @@ class TrialRunner:
         plan = build_plan(experiment)
         if fabric_seed is not None:
             plan = replace(plan, seed=fabric_seed)
+        announce("simulating")
         Simulation().run(plan, self.folder, pauses=pauses)
         manifest = manifest or manifest_of(experiment, _SIMULATION, _VALID)
         finish_run(experiment, replace(manifest, **fields), self.folder)

@@ -148,7 +148,7 @@ def log(text: str) -> None:
 def log_once() -> Callable[[str], None]:
     """Return a function like `log` that prints each distinct message once, not for every seed or setting.
 
-    On a terminal, the result is also a `topologies.running.progress.StatusLine`.
+    On a terminal, the result is also a `topologies.running.stage_display.StatusLine`.
     """
     if is_terminal():
         return Terminal(functools.cache(log))

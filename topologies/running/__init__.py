@@ -7,7 +7,8 @@ experiment, and `single_run` joins the two for `birdhouse run`.
 - Simulation or Mininet? `fabrics`.
 - How much slower than real time? `first_dilation` estimates it, `dilation` repeats a late run, and
   `time_budget` limits the repetitions.
-- How long will it take? `progress` for simulations, and `countdown` for emulations.
+- How long will it take? `progress` for simulations, `countdown` for emulations, and `stage_display`
+  for other long work.
 - How are results kept from being half written or overwritten? `folders` and `export_targets`.
 - How does finished work survive Ctrl-C? `interrupts`.
 - How does a network stay up, for `birdhouse up` or a test? `live_networks`.

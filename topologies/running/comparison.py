@@ -30,7 +30,7 @@ from topologies.running.folders import atomic_folder, new_folder
 from topologies.running.grid import Grid, Settings, check_sweep
 from topologies.running.interrupts import report_hint
 from topologies.running.parallel import prompt_workers, worker_count
-from topologies.running.progress import OnStep, Progress, watched
+from topologies.running.progress import OnStep, Progress, unwatched, watched
 from topologies.running.runner import OnMessage, keep_run, known_before, quiet, run_experiment, write_page
 from topologies.running.time_budget import TimeBudget
 from topologies.spec.model import Spec
@@ -169,13 +169,9 @@ def run_comparison(
     say_heading(f"{chosen.fabric} ({chosen.reason})")
     processes = min(worker_count(workers), len(cases))
     simulated = chosen.fabric == "simulation"
-    names = (case.experiment.name for case in cases)
-    if simulated:
-        progress = Progress(say, names, processes)
-        pool_size = processes
-    else:
-        progress = Progress(quiet, names, processes)
-        pool_size = 1
+    progress = Progress(say, (case.experiment.name for case in cases), processes)
+    on_step = progress.update if simulated else unwatched
+    pool_size = processes if simulated else 1
     preload = ["matplotlib.figure"] if spec.job else []  # each run draws the results of its jobs
     many_seeds = len({case.spec.seed for case in cases}) > 1
     cases = _with_folders(cases, many_seeds, reserved)
@@ -198,10 +194,10 @@ def run_comparison(
             message += f"; {_CAMPAIGN_HINT}"
         return message
 
-    with priority_for(chosen), atomic_folder(folder, keep, say) as unfinished:
-        with progress, prompt_workers(pool_size, progress.update, preload) as pool:
+    with priority_for(chosen), atomic_folder(folder, keep, say) as unfinished, progress:
+        with prompt_workers(pool_size, on_step, preload) as pool:
             runner = _Runner(chosen, unfinished, command, repeat_late, many_seeds, budget)
-            runner.run_all(cases, pool, records, say_heading, progress.update)
+            runner.run_all(cases, pool, records, say_heading, on_step)
         _write_index(unfinished, records)
         if report:
             write_reports(Comparison(unfinished), figure)

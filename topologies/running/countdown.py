@@ -11,10 +11,12 @@ from contextlib import contextmanager
 from threading import Event, Thread
 from time import monotonic
 
-from topologies.running.progress import LONG_S, StatusLine, roughly
+from topologies.running.stage_display import LONG_S, StatusLine, roughly
 from topologies.running.time_budget import TimeBudget
 
 _TICK_S = 1.0
+_MARGIN_S = 60.0
+"""The worst case is named only if it is this much longer."""
 
 
 @contextmanager
@@ -32,7 +34,7 @@ def countdown(
 
     def text(left_s: float) -> str:
         most_s = budget.available_s()
-        if may_repeat and most_s > left_s + LONG_S:
+        if may_repeat and most_s > left_s + _MARGIN_S:
             return f"about {roughly(left_s)} left, or up to {roughly(most_s)} if this machine falls behind"
         return f"about {roughly(left_s)} left"
 

@@ -1,9 +1,9 @@
-"""Forecasts how long simulations will take, and shows their progress if that is over a minute.
+"""Forecasts how long simulations will take, and shows their progress if that is over ten seconds.
 
 The cost of a run depends on the protocol, the network and the machine, so nothing is assumed about it. A run
 is `watched`: it pauses at fixed points of its virtual time and reports the share that is done. `Progress`
 collects these reports, from this process or from workers. A pause schedules no event, so the trace is the
-same as without it.
+same as without it. A `StageDisplay` covers the time without a forecast: a slow set-up, and the summary.
 """
 
 from __future__ import annotations
@@ -13,21 +13,20 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from threading import Lock
 from time import monotonic
-from typing import NamedTuple, Protocol, runtime_checkable
+from typing import NamedTuple
 
-from topologies.formats import seconds
 from topologies.planning.experiment import Experiment
+from topologies.running.stage_display import LONG_S, PLAIN_INTERVAL_S, StageDisplay, StatusLine, roughly
+from underlay.support.stages import Stage, listening
 
-LONG_S = 60.0
-"""No progress is shown for work that is expected to take less time than this."""
-PLAIN_INTERVAL_S = 30.0
-"""Without a terminal, lines are at least this far apart. They get rarer as the work goes on."""
-_PAUSES = 1000
+_STEP_SHARE_MAX = 0.001
+_STEP_GROWTH = 0.02
+_FIRST_PAUSE_S = 1.0
 _REPORT_INTERVAL_S = 0.5
 _SETTLED_S = 3.0
 _SETTLED_SHARE = 0.02
 """A run gets a forecast once it has lasted `_SETTLED_S` and completed this share."""
-_PATIENCE_S = 10.0
+_PATIENCE_S = 7.0
 """After this long, a run gets a forecast even if it has completed less."""
 
 
@@ -38,38 +37,52 @@ class Step(NamedTuple):
     architecture: str
     share: float | None
     """The completed share of the virtual time. None once the run has written its results."""
+    stage: Stage | None = None
+    """What the run does besides simulating. With it, `share` has no meaning."""
 
 
 OnStep = Callable[[Step], None]
 
 
-@runtime_checkable
-class StatusLine(Protocol):
-    """A receiver of messages that can also rewrite one line, as on a terminal."""
-
-    def __call__(self, text: str, /) -> None:
-        """Print a message."""
-
-    def status(self, text: str) -> None:
-        """Replace the line. An empty text removes it."""
+def unwatched(_: Step) -> None:
+    """The `OnStep` of an emulation. It has a countdown, and must fork before the display's thread exists."""
 
 
 @contextmanager
 def watched(report: OnStep, run: str, experiment: Experiment) -> Iterator[Iterator[float]]:
     """Report the progress of the run in the block. Yields the virtual times at which it must pause."""
+    duration_s = experiment.spec.duration_s
+    due_s = 0.0
+
+    def report_rarely(step: Step, *, always: bool) -> None:
+        nonlocal due_s
+        if always or monotonic() >= due_s:
+            report(step)
+            due_s = monotonic() + _REPORT_INTERVAL_S
 
     def pauses() -> Iterator[float]:
-        due_s = 0.0
-        for pause in range(1, _PAUSES + 1):
-            share = pause / _PAUSES
-            yield share * experiment.spec.duration_s
-            if share == 1 or monotonic() >= due_s:
-                report(Step(run, experiment.name, share))
-                due_s = monotonic() + _REPORT_INTERVAL_S
+        for time_s in pause_times(duration_s):
+            yield time_s
+            report_rarely(Step(run, experiment.name, time_s / duration_s), always=time_s == duration_s)
+
+    def on_stage(stage: Stage | None) -> None:
+        if stage is not None:
+            report_rarely(Step(run, experiment.name, 0.0, stage), always=not stage.done)
 
     report(Step(run, experiment.name, 0.0))
-    yield pauses()
+    with listening(on_stage):
+        yield pauses()
     report(Step(run, experiment.name, None))
+
+
+def pause_times(duration_s: float) -> Iterator[float]:
+    """Steps begin short and grow, because even a thousandth of a simulated year can take minutes."""
+    step_max_s = _STEP_SHARE_MAX * duration_s
+    time_s = min(_FIRST_PAUSE_S, step_max_s)
+    while time_s < duration_s:
+        yield time_s
+        time_s += min(_STEP_GROWTH * time_s, step_max_s)
+    yield duration_s
 
 
 class Progress:
@@ -83,6 +96,7 @@ class Progress:
     def __init__(self, say: Callable[[str], None], architectures: Iterable[str], at_once: int = 1) -> None:
         self._say = say
         self._line = say if isinstance(say, StatusLine) else None
+        self._display = StageDisplay(self._line.status if self._line else say, rewrites=bool(self._line))
         self._at_once = at_once
         self._waiting = Counter(architectures)
         self._planned = self._waiting.total()
@@ -98,10 +112,14 @@ class Progress:
         return self
 
     def __exit__(self, *_: object) -> None:
-        if self._line is not None:
-            self._line.status("")
+        self._display.close()
 
     def update(self, step: Step) -> None:
+        if step.stage is not None:
+            self._display.update(step.stage)
+            return
+        is_simulating = step.share is not None and step.share < 1
+        self._display.update(Stage("simulating" if is_simulating else "writing the results"))
         with self._lock:
             now_s = monotonic() - self._start_s
             self._note(step, now_s)
@@ -155,6 +173,7 @@ class Progress:
                 return
             self._said_s = now_s
             self._say(f"simulating will take about {roughly(now_s + left_s)}")
+        self._display.postpone()
         running_shares = sum(pace.share for pace in self._running.values())
         done = (self._ended.total() + running_shares) / self._planned
         text = f"{int(100 * done)} % simulated, about {roughly(left_s)} left"
@@ -195,10 +214,3 @@ class _Pace:
         wait_s = _SETTLED_S if share >= _SETTLED_SHARE else _PATIENCE_S
         if self.spent_s >= wait_s and share > then_share > 0:
             self.left_s = (1 - share) * (self.spent_s - then_s) / (share - then_share)
-
-
-def roughly(time_s: float) -> str:
-    """Format a duration with at most two digits, because a forecast is not more precise."""
-    if 100 <= time_s < 600:
-        return f"{time_s / 60:.0f} min"
-    return seconds(max(round(time_s), 1))

@@ -16,7 +16,7 @@ from topologies.rules.reports import INCOMPLETE_COMPARISON
 from topologies.running.fabrics import priority_for
 from topologies.running.folders import atomic_folder, new_folder
 from topologies.running.interrupts import report_hint
-from topologies.running.progress import Progress, watched
+from topologies.running.progress import Progress, unwatched, watched
 from topologies.running.runner import (
     OnMessage,
     keep_run,
@@ -76,8 +76,8 @@ def run(
     if baseline is not None:
         uncontrolled = msgspec.structs.replace(experiment, spec=baseline)
         experiments.append(uncontrolled)
-    say_progress = say if choice.fabric == "simulation" else quiet
-    progress = Progress(say_progress, [planned.name for planned in experiments])
+    progress = Progress(say, [planned.name for planned in experiments])
+    on_step = progress.update if choice.fabric == "simulation" else unwatched
 
     def keep(partial: Path) -> str | None:
         missing = []
@@ -100,12 +100,12 @@ def run(
 
             fields["budget"] = budget_for(experiments)
         with atomic_folder(folder, keep, say) as partial, progress:
-            with watched(progress.update, experiment.name, experiment) as pauses:
+            with watched(on_step, experiment.name, experiment) as pauses:
                 run_experiment(experiment, choice, partial, say, pauses, known=early_diagnostics, **fields)
             if uncontrolled is not None:
                 say("repeating the run without the roaming controller")
                 (partial / Run.BASELINE).mkdir()
-                with watched(progress.update, Run.BASELINE, uncontrolled) as pauses:
+                with watched(on_step, Run.BASELINE, uncontrolled) as pauses:
                     run_experiment(uncontrolled, choice, partial / Run.BASELINE, say, pauses, **fields)
             if report:
                 shown = Run(partial).with_baseline()

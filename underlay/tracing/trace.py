@@ -21,6 +21,7 @@ import msgspec
 
 from underlay.errors import InputError
 from underlay.event import Event
+from underlay.support.stages import announce
 
 __all__ = [
     "NODES",
@@ -346,6 +347,8 @@ def read_written(path: Path) -> Iterator[Record]:
     decoder = msgspec.json.Decoder(Record)
     lines_before = 0
     with path.open("rb") as file:
+        size_bytes = path.stat().st_size
+        announce("reading the trace", 0, size_bytes)
         # `readline` extends the chunk to the end of a line.
         while chunk := file.read(_CHUNK_BYTES) + file.readline():
             try:
@@ -357,6 +360,8 @@ def read_written(path: Path) -> Iterator[Record]:
             if not chunk.endswith(b"\n"):
                 return  # what a running writer adds now would begin in the middle of a line
             lines_before += chunk.count(b"\n")
+            announce("reading the trace", file.tell(), size_bytes)
+    announce("analysing the trace")
 
 
 def _valid_records(chunk: bytes, lines_before: int, path: Path) -> Iterator[Record]:

@@ -12,7 +12,7 @@ import typer
 
 from birdhouse.cli.diagnostics import with_diagnostics
 from birdhouse.cli.group import Commands
-from birdhouse.cli.options import JsonOption
+from birdhouse.cli.options import JsonOption, log
 from underlay.data.tables.options import TableOptions
 
 app = typer.Typer(
@@ -101,7 +101,8 @@ def look(
 ) -> None:
     """Show how files are parsed: their schema, time span, gaps and skipped rows."""
     from birdhouse.cli.analysis.data_tables import print_look
+    from birdhouse.job_progress import showing_stages
     from birdhouse.run_inputs import with_run_exported
 
-    with with_run_exported(file) as inputs:
+    with showing_stages(log), with_run_exported(file) as inputs:
         print_look(file, inputs, table, as_json=as_json, schema_file=save_schema)

@@ -26,7 +26,7 @@ from underlay.data.tables.columns.views import Wanted, as_rows
 from underlay.data.tables.detecting.headers import header_line_of
 from underlay.data.tables.detecting.untimed import about_unread_times
 from underlay.data.tables.layout import Layout
-from underlay.data.tables.opening.blocks import blocks
+from underlay.data.tables.opening.blocks import blocks, rough_line_count
 from underlay.data.tables.opening.sheet_paths import with_sheet_name
 from underlay.data.tables.options import TableOptions, flags_of, states_no_times
 from underlay.data.tables.parsing.error_codes import CodeLog
@@ -38,6 +38,7 @@ from underlay.data.tables.series import summary
 from underlay.data.tables.survey import DISTINCT_MAX, EventField, Read, Series, Survey, describe, without_zone
 from underlay.diagnostics import Diagnostic, report, visible
 from underlay.errors import InputError
+from underlay.support.stages import announce, listener
 from underlay.wording import abridged_list, counted
 
 SERIES_MAX = 20
@@ -67,8 +68,10 @@ def print_look(
     labels = {
         path.absolute(): with_sheet_name(name_of.get(str(path), str(path)), path) for path in plan.read_paths
     }
+    announce("looking for repeated rows")
     counted_once = mark_copies(mark_repeats(replace(plan, files_are_devices=True))).tables
     survey = _survey(counted_once)
+    announce("checking the tables")
     if survey.left_out and not survey.readings and not survey.events:
         raise InputError(f"no row can be read; {survey.examples[0]}", file=", ".join(names[:3]))
     schemas: _Schemas
@@ -89,6 +92,7 @@ def print_look(
             *about_doubts(unanswered(survey.doubts, files.values())),
         ]
     )
+    listener()(None)  # The output needs the terminal.
     if as_json:
         first_layout = next(iter(files.values()))
         _print_json(first_layout, schemas, labels, survey, diagnostics)
@@ -193,10 +197,19 @@ def _survey(splits: Sequence[FileSplit]) -> Survey:
             reading_splits.append(replace(split, layout=layout))
 
     code_log = CodeLog()
+    line_counts = [rough_line_count(split.file, split.layout) for split in splits if split.layout]
+    lines_total = 0 if None in line_counts else sum(filter(None, line_counts))
+    lines_read = 0
+
+    def on_lines(count: int) -> None:
+        nonlocal lines_read
+        announce("reading the rows", lines_read, lines_total)
+        lines_read += count
 
     def reader(chosen: Sequence[FileSplit]) -> Read:
         return lambda on_bad: chain.from_iterable(
-            records_of_file(split, Selection(), on_bad, code_log=code_log) for split in chosen
+            records_of_file(split, Selection(), on_bad, code_log=code_log, on_lines=on_lines)
+            for split in chosen
         )
 
     return describe(reader(reading_splits), reader(event_splits), code_log.found)

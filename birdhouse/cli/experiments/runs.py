@@ -29,6 +29,7 @@ from birdhouse.cli.options import (
     SweepOption,
     WorkersOption,
     command_line,
+    log,
     log_once,
     with_dilation,
 )
@@ -225,6 +226,7 @@ def report(
 ) -> None:
     """Write a report from the folders of earlier runs, or with --plot the chart of a sweep or a run."""
     with loading():
+        from birdhouse.job_progress import showing_stages
         from topologies import api
         from topologies.results import load
         from topologies.study_folders import is_campaign
@@ -234,15 +236,16 @@ def report(
     if plot:
         if len(folders) > 1:
             raise InputError("needs the folder of one run, comparison or campaign", key="--plot")
-        with owned_by_caller(plot):
+        with owned_by_caller(plot), showing_stages(log):
             result = topologies.Campaign(folders[0]) if is_campaign(folders[0]) else load(folders[0])
             result.plot(plot, figure)
         print(plot)
         if out is None:
             return
     target = out or folders[0] / "report.html"
-    with owned_by_caller(target):
-        print(api.report(folders, target))
+    with owned_by_caller(target), showing_stages(log):
+        written = api.report(folders, target)
+    print(written)
 
 
 @with_diagnostics
@@ -253,9 +256,11 @@ def diff(
 ) -> None:
     """Compare two runs, metric by metric."""
     from birdhouse.cli.tables import console, fitted
+    from birdhouse.job_progress import showing_stages
     from topologies.reporting.terminal.table import difference as table_of
 
-    difference = topologies.diff(a, b)
+    with showing_stages(log):
+        difference = topologies.diff(a, b)
     if as_json:
         print_json_result(difference)
     else:

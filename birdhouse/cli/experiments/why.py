@@ -58,6 +58,7 @@ def why(
 ) -> None:
     """Rank the causes of late or missing observations. With --test, find settings that help."""
     with loading():
+        from birdhouse.job_progress import showing_stages
         from topologies.results import Run, load
 
     if budget < 0:
@@ -69,7 +70,8 @@ def why(
 
         if any(has_faults(member.folder) for member in runs):
             log("simulating again, once for each suspected fault")
-    answers = [member.why(subject, test=test, trust=trust) for member in runs]
+    with showing_stages(log):
+        answers = [member.why(subject, test=test, trust=trust) for member in runs]
     report(diagnostic for answer in answers for diagnostic in answer.diagnostics)
     answers = [replace(answer, diagnostics=visible(answer.diagnostics)) for answer in answers]
     fixes = {}

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from birdhouse.cli.diagnostics import with_diagnostics
+from birdhouse.cli.options import log
 from birdhouse.cli.service.importing import GatewayOptions, showing_progress, with_gateway
 from birdhouse.cli.startup import loading
 from birdhouse.cli.sudo import owned_by_caller
@@ -141,12 +142,13 @@ def export(
     Repeating it adds only what is missing. For example: birdhouse export pictures --device nest
     """
     with loading():
+        from birdhouse.job_progress import showing_stages
         from gateway.service.admin.photograph_export import export_photographs
         from underlay.data.times import parse_bound
 
     since_s, until_s = _time_range(since, until, parse_bound)
     client = gateway.client(read_only=True)
-    with owned_by_caller(folder):
+    with owned_by_caller(folder), showing_stages(log):
         counts = export_photographs(client, folder, device or (), since_s=since_s, until_s=until_s)
     print(f"saved {counted(counts.new, 'photograph')} in {folder}; {counts.known:,} already there")
 

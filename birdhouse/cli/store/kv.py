@@ -385,6 +385,7 @@ def restore(
     With a folder of `birdhouse serve` or `birdhouse cluster init`, write the keys to that running store.
     --merge finds birdhouse-data as the other commands do.
     """
+    from birdhouse.job_progress import showing_stages
     from kv import service
     from kv.service.recovery.backup_replacement import kept_backups
 
@@ -392,7 +393,9 @@ def restore(
     for kept in kept_backups(file):
         log(f"an earlier {file} was kept as {kept}")
     if check:
-        print(f"{file} is intact: {_contents(service.verify_backup(file))}")
+        with showing_stages(log):
+            verified = service.verify_backup(file)
+        print(f"{file} is intact: {_contents(verified)}")
         return
     if merge:  # Otherwise the default folder is that of a new store.
         folder = _existing_store(ctx, folder)
@@ -402,11 +405,13 @@ def restore(
         if kind or hosts or groups or replicas:
             hint = "omit --kind, --hosts, --groups and --replicas"
             raise InputError("cluster.toml sets the size of this store", file=folder, hint=hint)
-        _print_restored(cluster_admin.restore(folder, file, merge=merge))
+        with showing_stages(log):
+            restored = cluster_admin.restore(folder, file, merge=merge)
+        _print_restored(restored)
         return
     if merge:
         raise InputError("needs the folder of a running `birdhouse serve`", key="--merge", hint="set --dir")
-    with owned_by_caller(folder):
+    with owned_by_caller(folder), showing_stages(log):
         restored = service.restore(
             file, folder, kind=kind.value if kind else None, hosts=hosts, groups=groups, replicas=replicas
         )

@@ -21,6 +21,7 @@ from gateway.observations.validation import EVENT_S_MAX
 from gateway.service.admin.inventory import kinds_by_device
 from underlay.errors import RunFailed, unknown
 from underlay.support.files import replacing, writing
+from underlay.support.stages import announce, in_stage
 
 PAGE_PICTURES = 200
 
@@ -44,7 +45,9 @@ def export_photographs(
         if device not in kinds:
             raise unknown("device", device, list(kinds), key="--device")
     new = known = 0
+    missing: dict[Path, Picture] = {}
     try:
+        announce("listing the photographs")
         for device in dict.fromkeys(devices or kinds):
             listings = (_pictures(client, device, kind, since_s, until_s) for kind in kinds[device])
             for picture in chain.from_iterable(listings):
@@ -52,8 +55,12 @@ def export_photographs(
                 with writing(path):
                     if path.exists():
                         known += 1
-                    elif _download(client, picture, path):
-                        new += 1
+                    else:
+                        missing[path] = picture
+        for path, picture in in_stage("saving photographs", missing.items(), len(missing)):
+            with writing(path):
+                if _download(client, picture, path):
+                    new += 1
     except ApiError as error:
         raise RunFailed(f"{error}; repeat the command to save the rest") from error
     return ExportCounts(new, known)

@@ -17,6 +17,7 @@ import msgspec
 
 from kv.tiers import Kind
 from underlay.errors import InputError
+from underlay.support.stages import announce
 
 MAGIC = b"birdhouse-kv-backup\n"
 VERSION = 1
@@ -97,20 +98,23 @@ class Writer:
 
 def verify(path: Path) -> Backup:
     """Read a whole backup file. Raises InputError if it is damaged, incomplete or something else."""
-    frames = read(path)
+    frames = read(path, "verifying the backup")
     header = next(frames)
     assert isinstance(header, Header)
     keys = sum(len(frame.items) for frame in frames if isinstance(frame, Keys))
     return Backup(header, keys, path.stat().st_size)
 
 
-def read(path: Path) -> Iterator[Frame]:
-    """Yield the frames of a file. Raises InputError on reaching a defect."""
+def read(path: Path, stage: str = "reading the backup") -> Iterator[Frame]:
+    """Yield the frames of a file, as the given stage of the work. Raises InputError on reaching a defect."""
     try:
         if path.exists() and not path.is_file():
             raise InputError("is not a regular file", file=path)
         with path.open("rb") as file:
-            yield from _frames(path, file)
+            size_bytes = path.stat().st_size
+            for frame in _frames(path, file):
+                yield frame
+                announce(stage, file.tell(), size_bytes)
     except OSError as error:
         raise InputError(f"cannot be read: {error.strerror}", file=path) from error
 

@@ -94,7 +94,7 @@ async def _fill(client: Connection, path: Path, writer: BatchWriter) -> int:
 
     def commands() -> Iterator[Command]:
         nonlocal expired
-        for frame in read(path):
+        for frame in read(path, "restoring the keys"):
             if not isinstance(frame, Keys):
                 continue
             for key, value, expires_ms in frame.items:

@@ -25,6 +25,7 @@ from kv.slots import slot_of
 from kv.tiers import Kind
 from underlay.errors import InputError, RunFailed
 from underlay.support.files import create_folder, sync_path
+from underlay.support.stages import announce
 
 _MARKER = "unfinished-restore"
 
@@ -51,6 +52,7 @@ def restore(
         groups = groups or header.groups
         replicas = replicas or min(hosts, header.replicas)
     service = Service(new_tier(kind or header.kind, hosts, groups, replicas, SETTINGS))
+    announce("creating the store")
     try:
         with _building(folder):
             with Disks(folder, service) as disks:
@@ -115,7 +117,7 @@ def _fill(disks: Disks, path: Path, header: Header) -> int:
     owners = [replicas[group] for group in configuration.table()]
     now_ms = time() * 1000
     expired = 0
-    for frame in read(path):
+    for frame in read(path, "restoring the keys"):
         if not isinstance(frame, Keys):
             continue
         for key, value, expires_ms in frame.items:
@@ -131,6 +133,7 @@ def _fill(disks: Disks, path: Path, header: Header) -> int:
             failure = replica.execute(command).failure
             if failure:
                 raise InputError(f"the key {key[:80]!r} cannot be restored: {failure}", file=path)
+    announce("copying the replicas")
     for replica in replicas.values():
         replica.found_group(epoch=0)
     return expired

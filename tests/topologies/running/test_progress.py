@@ -13,6 +13,8 @@ from tests.topologies.running.small_spec import SPEC
 from topologies.running import comparison, progress
 from topologies.running.progress import Progress, Step
 
+YEAR_S = 365 * 86_400
+
 
 class Terminal(io.StringIO):
     def isatty(self):
@@ -53,13 +55,25 @@ def test_a_long_run_says_so_first_and_then_rarely(play):
 
 def test_lines_get_rarer_in_a_run_of_hours(play):
     printed = play(run(4 * 3600))
-    assert printed[10] == "simulating will take about 4.0 h"
+    assert printed[7] == "simulating will take about 4.0 h"
     assert len(printed) < 30
 
 
-@pytest.mark.parametrize("steps", [run(59), run(40, set_up_s=8)], ids=["steady", "with a slow set-up"])
-def test_a_run_of_under_a_minute_is_silent(play, steps):
+@pytest.mark.parametrize("steps", [run(10), run(9, set_up_s=2)], ids=["steady", "with a slow set-up"])
+def test_a_run_of_up_to_ten_seconds_is_silent(play, steps):
     assert play(steps) == {}
+
+
+def test_a_run_of_over_ten_seconds_says_so_once(play):
+    assert play(run(20)) == {3: "simulating will take about 20 s"}
+
+
+@pytest.mark.parametrize(("speed", "forecast"), [(1000, "8.8 h"), (1, "365 days")])
+def test_a_simulated_year_is_forecast_within_ten_seconds(play, speed, forecast):
+    times_s = [0, *progress.pause_times(YEAR_S)]
+    printed = play([(time_s / speed, Step("star", "star", time_s / YEAR_S)) for time_s in times_s])
+    assert min(printed) < 10
+    assert printed[min(printed)] == f"simulating will take about {forecast}"
 
 
 def test_many_short_runs_add_up_and_share_the_workers(play):
@@ -104,7 +118,7 @@ def test_a_run_is_announced_and_its_pauses_leave_the_trace_as_it_is(spec, tmp_pa
     monkeypatch.setattr(progress, "monotonic", count(0.0, 0.1).__next__)
     paused = trace("paused")
     assert sum(line.startswith("simulating will take") for line in lines) == 1
-    monkeypatch.setattr(progress, "_PAUSES", 0)
+    monkeypatch.setattr(progress, "pause_times", lambda _: ())
     assert trace("at once") == paused
 
 
@@ -118,8 +132,10 @@ def test_each_run_of_a_comparison_reports_from_start_to_end(spec, tmp_path, monk
     monkeypatch.setattr(threading, "active_count", lambda: threads)
     topologies.compare(spec, fabric="simulation", report=False, out=tmp_path / "out", workers=workers)
     for name in ("star", "gossip"):
-        shares = [step.share for step in steps if step.run == name]
+        shares = [step.share for step in steps if step.run == name and not step.stage]
         assert (shares[:2], shares[-2:]) == ([0, 0.001], [1, None])
+        stages = [step.stage.name for step in steps if step.run == name and step.stage]
+        assert (stages[0], stages[-1]) == ("reading the trace", "analysing the trace")
 
 
 @pytest.mark.integration

@@ -12,6 +12,7 @@ from gateway.imports.client.upload import request_patiently
 from gateway.service.admin import deletion, photograph_export
 from tests.gateway.service.served import served
 from tests.launcher import invoke
+from topologies.running.stage_display import StageDisplay
 from underlay.security.credentials import Role
 
 pytestmark = [pytest.mark.linux, pytest.mark.smoke]
@@ -127,7 +128,10 @@ def test_an_export_saves_each_photograph_once(service, tmp_path, monkeypatch):
 
     assert "saved 2 photographs" in export("--device", "nest", "--until", "2024-05-02")
     assert len(list(tmp_path.glob("nest/2024-05-01/20240501T000000.000Z-*.jpg"))) == 2
+    stages = []
+    monkeypatch.setattr(StageDisplay, "update", lambda _, stage: stages.append(stage))
     assert export() == f"saved 1 photograph in {tmp_path}; 2 already there\n"
+    assert stages[-1] == ("saving photographs", 1, 1)
     assert sorted(path.read_bytes() for path in tmp_path.glob("*/*/*")) == sorted(pictures)
     assert "there is no device" in export("--device", "../nest", exit_code=2)
 

@@ -7,6 +7,7 @@ import csv
 import re
 import sys
 from collections.abc import Callable, Hashable, Iterable, Iterator
+from contextlib import suppress
 from functools import partial
 from io import StringIO
 from itertools import islice, pairwise
@@ -159,6 +160,17 @@ def counting_lines(found: Iterable[Block], on_lines: Callable[[int], None]) -> I
     for first, data in found:
         on_lines(count_lines(data))
         yield first, data
+
+
+def rough_line_count(path: Path, layout: Layout) -> int | None:
+    """About how many lines `blocks` yields. None if only parsing the file would tell, or if it is damaged."""
+    with suppress(InputError):
+        if layout.container in ("text", "jsonl"):
+            return sum(count_lines(data) for _, data in text_blocks(path, layout))
+        if layout.container == "parquet":
+            with containers.parquet_rows(path, layout.packing) as rows:
+                return len(rows.span)
+    return None
 
 
 def count_lines(data: bytes) -> int:
