@@ -43,6 +43,8 @@ class StageDisplay:
         self._rewrites = rewrites
         self._start_s = monotonic()
         self._due_s = self._start_s + quiet_s
+        self._owes_estimate = False
+        """Whether the last message had no estimate. The next one then does not wait for its time."""
         self._stage = Stage("starting")
         self._began: dict[tuple[str, int], tuple[float, int]] = {}
         """By name and total, the time and count of a stage's first step. Those of workers can alternate."""
@@ -68,6 +70,7 @@ class StageDisplay:
 
     def postpone(self) -> None:
         """Stay silent for a while, because the caller shows the progress itself."""
+        self._owes_estimate = False
         self._due_s = max(self._due_s, monotonic() + LONG_S)
 
     def close(self) -> None:
@@ -79,28 +82,34 @@ class StageDisplay:
 
     def refresh(self) -> None:
         now_s = monotonic()
-        if now_s < self._due_s:
+        stage = self._stage
+        left_s = self._left_s(stage, now_s)
+        if now_s < self._due_s and not (self._owes_estimate and left_s):
             return
         spent_s = now_s - self._start_s
         if not self._rewrites:
             self._due_s = now_s + max(PLAIN_INTERVAL_S, spent_s / 5)
-        self._show(f"{self._describe(now_s)} ({spent_s:.0f} s)")
+            self._owes_estimate = not left_s
+        estimate = f", about {roughly(left_s)} left" if left_s else ""
+        self._show(f"{_describe(stage)}{estimate} ({spent_s:.0f} s)")
 
     def _keep_refreshing(self) -> None:
         while not self._ended.wait(_REDRAW_S):
             self.refresh()
 
-    def _describe(self, now_s: float) -> str:
-        name, done, total = self._stage
-        if total <= 1:
-            return name
-        steps = f"{done:,} of {total:,}" if total <= _COUNTED_MAX else f"{100 * done // total} %"
-        text = f"{name}, {steps} done"
-        began_s, done_then = self._began[name, total]
-        if done_then < done < total and now_s - began_s >= _ESTIMATE_AFTER_S:
-            left_s = (total - done) * (now_s - began_s) / (done - done_then)
-            text += f", about {roughly(left_s)} left"
-        return text
+    def _left_s(self, stage: Stage, now_s: float) -> float | None:
+        began_s, done_then = self._began[stage.name, stage.total]
+        if not done_then < stage.done < stage.total or now_s - began_s < _ESTIMATE_AFTER_S:
+            return None
+        return (stage.total - stage.done) * (now_s - began_s) / (stage.done - done_then)
+
+
+def _describe(stage: Stage) -> str:
+    name, done, total = stage
+    if total <= 1:
+        return name
+    steps = f"{done:,} of {total:,}" if total <= _COUNTED_MAX else f"{100 * done // total} %"
+    return f"{name}, {steps} done"
 
 
 def roughly(time_s: float) -> str:

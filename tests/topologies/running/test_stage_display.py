@@ -51,6 +51,13 @@ def test_a_log_gets_an_estimate_after_ten_seconds_and_then_rarely(play):
     }
 
 
+def test_a_line_without_an_estimate_is_followed_by_one_as_soon_as_possible(play):
+    assert play([Stage("listing")] * 12 + saving(20)) == {
+        10: "listing (10 s)",
+        13: "saving, 1 of 20 done, about 19 s left (13 s)",
+    }
+
+
 def test_a_terminal_is_redrawn_and_erased(play):
     assert play(saving(12), rewrites=True) == {
         10: "saving, 10 of 12 done, about 2 s left (10 s)",
