@@ -60,9 +60,10 @@ class Receiver:
             self._quick_acks_left = _QUICK_ACKS
         self._last_s = events.now
         size_bytes = end - seq
-        self._mss_bytes = max(self._mss_bytes, size_bytes)
         if size_bytes < self._mss_bytes:
             self._short += 1
+        else:
+            self._mss_bytes = size_bytes
         # Linux discards a segment that ends before the last ACK without taking its timestamp
         # (`tcp_sequence`). After lost ACKs, the sender's RTT sample therefore includes its timeout.
         is_ignored = end < self._acknowledged
@@ -89,12 +90,15 @@ class Receiver:
             ack_is_due = self._short > 1
         else:
             ack_is_due = self._short > 0 or self._quick_acks_left > 0
+        needs_timer = False
         if ack_is_due or had_hole or self._unacknowledged > self._mss_bytes:
             self._send_ack()
         elif self._due_s == inf:
             self._due_s = events.now + DELAYED_ACK_S
-            events.at(self._due_s, self._send_delayed_ack, self._due_s)
+            needs_timer = True
         self._deliver(self.next)
+        if needs_timer and self._due_s < inf:  # Otherwise the node's reply has carried the ACK.
+            events.at(self._due_s, self._send_delayed_ack, self._due_s)
 
     def acknowledge(self, with_data: bool) -> tuple[int, Ranges]:
         """Return the ACK number and SACK ranges for an outgoing segment, and cancel the delayed ACK."""

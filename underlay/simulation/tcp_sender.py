@@ -89,10 +89,11 @@ class Sender:
         "_unroutable_since_s",
         "_user_timeout_s",
         "_window_full",
-        "_written",
         "next",
         "outbox",
         "rtt",
+        "waiting",
+        "written",
     )  # fmt: skip
 
     def __init__(
@@ -114,8 +115,10 @@ class Sender:
         self.outbox: deque[tuple[int, Message | None]] = deque()
         """Undelivered messages, each with its end sequence number."""
         self._congestion = Cubic()
-        # The bytes before `_una` are acknowledged, before `next` sent, and before `_written` queued.
-        self._una = self.next = self._written = 0
+        # The bytes before `_una` are acknowledged, before `next` sent, and before `written` queued.
+        self._una = self.next = self.written = 0
+        self.waiting = 0
+        """Bytes written and not acknowledged."""
         self._spans: deque[tuple[int, bool]] = deque()
         """Unsent messages: end sequence number, and whether the message has observations."""
         self._flight: deque[SentSegment] = deque()
@@ -134,45 +137,35 @@ class Sender:
         self._unroutable_since_s: float | None = None
         """When new data first found no route while nothing was in flight."""
 
-    @property
-    def written(self) -> int:
-        """All bytes that were ever written."""
-        return self._written
-
-    @property
-    def waiting(self) -> int:
-        """Bytes written and not acknowledged."""
-        return self._written - self._una
-
     def write(self, message: Message | None, size_bytes: int, data: bool, at_once: bool = False) -> None:
         """Append a message, or None for a hello. Writes of one instant share segments, unless `at_once`."""
-        self._written += size_bytes
-        self._spans.append((self._written, data))
-        self.outbox.append((self._written, message))
+        self.written += size_bytes
+        self.waiting += size_bytes
+        self._spans.append((self.written, data))
+        self.outbox.append((self.written, message))
         if at_once:
             self.push(repair=False)
-        if self._written > self.next and not self._flush_scheduled:
+        if self.written > self.next and not self._flush_scheduled:
             self._flush_scheduled = True
             self._events.soon(self._flush)
 
     def push(self, repair: bool = True) -> None:
         """Send what the window allows: lost segments first (with `repair`), then new ones."""
-        if not self._is_open():
+        self._window_full = False
+        if not self.waiting or not self._is_open():
             return
         congestion = self._congestion
         now_s = self._events.now
         if not self._flight:
             self._timeout_from_s = now_s
-            if self._written > self.next:
-                idle_s = now_s - self._last_sent_s
-                congestion.idle(idle_s)
-                if idle_s > self.rtt.timeout_s:
-                    congestion.restart()
-        self._window_full = False
+            idle_s = now_s - self._last_sent_s
+            congestion.idle(idle_s)
+            if idle_s > self.rtt.timeout_s:
+                congestion.restart()
         while True:
             resend = repair and self._lost > 0
-            send_new = not resend and self._written > self.next and self._peer_has_room()
-            if not (resend or send_new):
+            end = self._next_end()
+            if not (resend or end):
                 break
             # Stop if the congestion window is full. With nothing in flight, one segment may always leave.
             if self._flight and self._pipe + 1 > max(congestion.window, 1.0):
@@ -182,7 +175,7 @@ class Sender:
                 first_lost = next(segment for segment in self._flight if segment.lost)
                 routed = self._resend(first_lost)
             else:
-                routed = self._send_new()
+                routed = self._send_new(end)
             if not routed:
                 if not self._flight and self._unroutable_since_s is None:
                     self._unroutable_since_s = now_s
@@ -210,6 +203,7 @@ class Sender:
             delivered += self._take_sacked(sacks)
         if advanced:
             self._una = ack
+            self.waiting = self.written - ack
             self._timeout_from_s = self._events.now
             self._probed = False
             self.rtt.acknowledged()
@@ -240,15 +234,18 @@ class Sender:
         self.push(repair=False)
 
     def _next_end(self) -> int:
-        return min(self.next + self._limits.segment_bytes, self._written)
+        """The end of the next new segment. 0 if there is none, or if the peer's window lacks room for it."""
+        end = self.written
+        if end == self.next:
+            return 0
+        limits = self._limits
+        if end > self.next + limits.segment_bytes:
+            end = self.next + limits.segment_bytes
+        if limits.window_bytes is not None and end - self._una > limits.window_bytes:
+            return 0
+        return end
 
-    def _peer_has_room(self) -> bool:
-        """Whether the peer's receive window has room for all of the next new segment."""
-        window_bytes = self._limits.window_bytes
-        return window_bytes is None or self._next_end() - self._una <= window_bytes
-
-    def _send_new(self) -> bool:
-        end = self._next_end()
+    def _send_new(self, end: int) -> bool:
         # The segment carries observations if any message that it overlaps does.
         spans = self._spans
         data = False
@@ -259,10 +256,7 @@ class Sender:
         segment = SentSegment(self.next, end, data, self._events.now, self._events.now)
         if not self._launch(segment):
             return False
-        while spans:
-            message_end, _ = spans[0]
-            if message_end > end:
-                break
+        while spans and spans[0][0] <= end:
             spans.popleft()
         self._flight.append(segment)
         self.next = end
@@ -459,8 +453,8 @@ class Sender:
     def _probe(self) -> None:
         """Tail loss probe: send new data or repeat the last segment, so that the ACK reveals losses."""
         self._probed = True
-        if self._written > self.next and self._peer_has_room():
-            self._send_new()
+        if end := self._next_end():
+            self._send_new(end)
         else:
             self._resend(self._flight[-1])
         self._timeout_from_s = self._events.now
