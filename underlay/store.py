@@ -112,12 +112,14 @@ class OrderedMap:
     {b'b': b'2', b'a': b'1'}
     """
 
-    __slots__ = ("_batch", "_keys", "_snapshots", "_values", "size_bytes")
+    __slots__ = ("_batch", "_keys", "_snapshots", "_unsorted", "_values", "size_bytes")
 
     def __init__(self, items: dict[bytes, bytes] | None = None) -> None:
         self._values: dict[bytes, bytes] = dict(items or {})
         self.size_bytes = sum(len(key) + len(value) for key, value in self._values.items())
-        self._keys = SortedList(self._values)
+        self._keys: SortedList[bytes] = SortedList()
+        self._unsorted = dict.fromkeys(self._values)
+        """The keys that `_keys` lacks until the next snapshot. Most nodes seldom need the order."""
         self._snapshots: list[ref[_Snapshot]] = []
         self._batch: Batch = {}
 
@@ -143,6 +145,9 @@ class OrderedMap:
                 yield key, value
 
     def snapshot(self) -> Readable:
+        if self._unsorted:
+            self._keys.update(self._unsorted)
+            self._unsorted.clear()
         view = _Snapshot(self._keys, self._values)
         # The weak reference removes itself from the list when the snapshot is freed.
         self._snapshots.append(ref(view, self._snapshots.remove))
@@ -153,7 +158,7 @@ class OrderedMap:
         if self._snapshots:
             self._preserve(key, old)
         if old is None:
-            self._keys.add(key)
+            self._unsorted[key] = None
             self.size_bytes += len(key) + len(value)
         else:
             self.size_bytes += len(value) - len(old)
@@ -166,11 +171,14 @@ class OrderedMap:
                 self._preserve(key, self._values[key])
             value = self._values.pop(key)
             self.size_bytes -= len(key) + len(value)
-            self._keys.remove(key)
+            if key in self._unsorted:
+                del self._unsorted[key]
+            else:
+                self._keys.remove(key)
             self._batch[key] = None
 
     def wipe(self) -> None:
-        for key in list(self._keys):
+        for key in sorted(self._values):
             self.delete(key)
 
     def take_batch(self) -> Batch:
@@ -279,9 +287,10 @@ class DamagedStore(OrderedMap):
 
 def size_of(batch: Batch) -> int:
     """Total bytes of the batch's keys and values."""
-    key_bytes = sum(map(len, batch))
-    values = filter(None, batch.values())  # A deletion has no value.
-    return key_bytes + sum(map(len, values))
+    size_bytes = 0
+    for key, value in batch.items():
+        size_bytes += len(key) if value is None else len(key) + len(value)
+    return size_bytes
 
 
 def prefix_end(prefix: bytes) -> bytes | None:
