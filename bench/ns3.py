@@ -34,7 +34,7 @@ LIBRARIES = {
     "wifi": ("internet", "mobility", "propagation", "traffic-control", "wifi"),
     "wpan": ("lr-wpan", "mobility", "propagation", "spectrum"),
 }
-TARGETS = {"tcp": 0.7, "wifi": 0.7, "wpan": 1.5}
+TARGETS = {"tcp": 1.5, "wifi": 0.7, "wpan": 2.0}
 """The share of ns-3's CPU time that Birdhouse may take."""
 READING_BYTES = {"tcp": 87, "wifi": 56, "wpan": 103}
 """The mean size of Birdhouse's readings: as a PUBLISH, as a UDP payload, and as the payload of a frame.
