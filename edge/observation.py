@@ -19,6 +19,8 @@ ENCODED_BYTES_MAX = PAYLOAD_BYTES_MAX + 256
 """Leaves room for the other fields of a valid observation."""
 DEAD_LETTERS = "_letters"
 """The device under which a gateway stores dead letters. No valid observation has this name."""
+NO_MSGPACK = b"\xc1"
+"""No msgpack value begins with this byte, so a made-up payload is never taken for a reading."""
 _SENML_UNITS = {"Cel": "°C", "%RH": "%"}
 
 
@@ -110,6 +112,8 @@ def value_and_unit(payload: bytes) -> tuple[float | None, str]:
     >>> [value_and_unit(msgspec.msgpack.encode(form)) for form in forms]
     [(12.5, ''), (612.5, 'ppm'), (3.9, '°C'), (40.0, '%'), (None, '')]
     """
+    if payload.startswith(NO_MSGPACK):
+        return None, ""
     try:
         content = msgspec.msgpack.decode(payload)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):

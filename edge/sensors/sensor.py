@@ -16,7 +16,7 @@ from itertools import count
 import msgspec
 
 from edge.events import Generated, Misread
-from edge.observation import Observation, ObservationId, Observed
+from edge.observation import NO_MSGPACK, Observation, ObservationId, Observed
 from edge.sensors.context import sensor_faults
 from edge.sensors.datasets import (
     KINDS,
@@ -40,8 +40,6 @@ from underlay.node import Context, Node, Timer
 from underlay.power.sun import Sun
 from underlay.radio.draws import draw
 
-_NO_MSGPACK = b"\xc1"
-"""No msgpack value begins with this byte, so a made-up payload is never taken for a reading."""
 _BEFORE_ALL_SENSORS = -1
 """A sensor index that wins every tie, so that no sample at the same time counts as earlier."""
 
@@ -178,7 +176,7 @@ class SensorConfig(msgspec.Struct, frozen=True):
         if self.payload_bytes is None:
             return sample.payload
         random_bytes = shake_128(f"{self.seed}/{id_}".encode()).digest(self.payload_bytes - 1)
-        return _NO_MSGPACK + random_bytes
+        return NO_MSGPACK + random_bytes
 
     @property
     def step_s(self) -> float:

@@ -26,6 +26,9 @@ from underlay.tracing.trace import NODES, Cause, NodeStarted, ProcessEnded, Torn
 class Host(Computer):
     """One device that runs nodes."""
 
+    # Without slots, CPython is slower to read an object that has more than 30 attributes.
+    __slots__ = ("_device", "_plan", "_powered", "_state", "endpoints")
+
     def __init__(
         self,
         device: Device,

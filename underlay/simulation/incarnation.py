@@ -248,10 +248,10 @@ class Incarnation:
         return self.host.disk.room_bytes
 
     def send(self, peer: Address, message: Message) -> None:
-        if self._store is None:
-            self.transmit(peer, message)
-        else:
+        if self._store is not None and (self._barrier or self._store.dirty):
             self._when_durable((self.transmit, peer, message))
+        else:
+            self.transmit(peer, message)
 
     def reset_stream(self, peer: Address) -> None:
         if self._store is None:
@@ -297,7 +297,7 @@ class Incarnation:
         self._works.pop(key, None)
 
     def emit(self, event: Event) -> None:
-        self.endpoint.emit(event)
+        self.host.trace.write(self._events.now, event, self.device, self.endpoint.name)
         self.host.holdings.on_event(self.device, event)
 
     def undelivered_test(self) -> Callable[[bytes], bool]:

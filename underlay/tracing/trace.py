@@ -57,6 +57,8 @@ Cause = Literal["", "killed", "disk-failed", "disk-damaged", "disk-worn-out", "e
 
 _CHUNK_BYTES = 1 << 15
 _PENDING_RECORDS_MAX = 4096
+_Unwritten = tuple[float, tuple[str | None, str | None], bytes]
+"""A record's time, its device and node, and its encoded event."""
 _TIME_OFFSET = len(b'{"t":')
 """Every line begins with its time, so that can be read without decoding the rest."""
 
@@ -271,15 +273,9 @@ class TraceWriter:
         """Functions that get each record of an event as it is written."""
         self._overhearing = Overhearing()
         self._file = file
-        self._pending: list[bytes] = []
+        self._pending: list[_Unwritten] = []
         self._encode = msgspec.json.Encoder().encode
         self._prefixes: dict[tuple[str | None, str | None], bytes] = {}
-        self._t_s = nan
-        self._stamp = b""
-        """The encoded start of a record at time `_t_s`.
-
-        It is cached, as most records repeat the previous time.
-        """
 
     def write(
         self,
@@ -291,7 +287,7 @@ class TraceWriter:
         watched: bool = True,
     ) -> None:
         """Append a record. The `readers` get it too, if it is `watched`."""
-        self._pending.append(self._line(t_s, event, device, node))
+        self._pending.append((t_s, (device, node), self._encode(event)))
         if self.readers and watched:
             self.show(t_s, event, device, node)
         if len(self._pending) >= _PENDING_RECORDS_MAX:
@@ -302,20 +298,23 @@ class TraceWriter:
         if not self.readers:
             return
         if event.__struct_config__.tag in self.readers or isinstance(event, Overheard):
-            line = self._line(t_s, event, device, node)
+            line = self._lines([(t_s, (device, node), self._encode(event))])
             for record in self._overhearing.restore([msgspec.json.decode(line)]):
                 for read in self.readers.get(record["event"], ()):
                     read(record)
 
-    def _line(self, t_s: float, event: Event, device: str | None, node: str | None) -> bytes:
-        prefix = self._prefixes.get((device, node))
-        if prefix is None:
-            prefix = self._prefixes[device, node] = self._encode_origin(device, node)
-        if t_s != self._t_s:
-            self._t_s = t_s
-            self._stamp = b'{"t":%.6f' % t_s
-        # The stamp opens the JSON object, so the event's own opening brace is cut off.
-        return b"".join((self._stamp, prefix, self._encode(event)[1:], b"\n"))
+    def _lines(self, records: Iterable[_Unwritten]) -> bytes:
+        parts: list[bytes] = []
+        stamp, stamp_s = b"", nan
+        for t_s, origin, event in records:
+            prefix = self._prefixes.get(origin)
+            if prefix is None:
+                prefix = self._prefixes[origin] = self._encode_origin(*origin)
+            if t_s != stamp_s:  # Most records repeat the previous time.
+                stamp, stamp_s = b'{"t":%.6f' % t_s, t_s
+            # The stamp opens the JSON object, so the event's own opening brace is cut off.
+            parts += stamp, prefix, event[1:], b"\n"
+        return b"".join(parts)
 
     def _encode_origin(self, device: str | None, node: str | None) -> bytes:
         """The JSON between a record's time and its event, such as `,"device":"cam1",`."""
@@ -329,7 +328,7 @@ class TraceWriter:
     def flush(self) -> None:
         """Hand pending records to the operating system."""
         if self._pending:
-            self._file.write(b"".join(self._pending))
+            self._file.write(self._lines(self._pending))
             self._pending.clear()
         self._file.flush()
 

@@ -37,6 +37,7 @@ from birdhouse.cli.settings import parse_settings, single_settings
 from birdhouse.cli.startup import loading
 from birdhouse.cli.sudo import owned_by_caller
 from underlay.errors import InputError
+from underlay.support.garbage_collection import rare_collections
 
 FigureOption = Annotated[
     str | None,
@@ -59,6 +60,7 @@ PlotOption = Annotated[
 
 
 @with_diagnostics
+@rare_collections()
 def run(
     spec: SpecFile,
     architecture: ArchitectureOption = None,
