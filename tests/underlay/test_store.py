@@ -114,3 +114,20 @@ def test_a_snapshot_keeps_what_is_later_changed_or_deleted(own_class):
     assert list(view.scan()) == list(items.items())
     assert (view.get(b"000"), view.get(b"1")) == (b"old", None)
     assert [key for key, _ in store.scan()] == [b"000", b"1", b"199"]
+
+
+@given(WRITES, WRITES)
+def test_writes_between_two_scans_take_their_place_in_the_order(
+    first: list[tuple[bytes, bytes | None]], second: list[tuple[bytes, bytes | None]]
+) -> None:
+    store, before = written(first)
+    view = store.snapshot()
+    for key, value in second:
+        if value is None:
+            store.delete(key)
+        else:
+            store.put(key, value)
+    _, after = written(first + second)
+    assert list(view.scan()) == sorted(before.items())
+    assert list(store.scan()) == sorted(after.items())
+    assert list(view.scan()) == sorted(before.items())
