@@ -15,7 +15,7 @@ from abc import ABC, abstractmethod
 from bisect import bisect_right
 from collections import defaultdict, deque
 from collections.abc import Iterable, Mapping
-from functools import cache
+from functools import cache, partial
 from math import inf
 from random import Random
 
@@ -23,7 +23,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from underlay.links.duty_cycle import DutyCycle, exceeds_budget
-from underlay.links.link import ASLEEP, CUT, LOST, QUEUE_FULL, OnBusy, SendQueue, split_airtime_s
+from underlay.links.link import ASLEEP, CUT, LOST, QUEUE_FULL, OnBusy, Peaks, SendQueue, split_airtime_s
 from underlay.links.loss import CommonLoss, loss_process, remaining_ratio
 from underlay.links.spec import LinkSpec
 from underlay.radio.coverage import Coverage
@@ -47,7 +47,8 @@ class ChannelBase(ABC):
         "_degraded", "_hearers", "_held_until_s", "_key", "_pacing_ratio", "_pair_specs", "_period_s",
         "_sleepers", "addressed_bytes", "addressed_data_bytes",
         "airtime_s", "bytes_on_air", "changed_hearers", "data_bytes",
-        "duty_cycle_ratio", "frames", "lost", "on_busy", "overhearers", "queue_dropped", "spec", "windows_s",
+        "duty_cycle_ratio", "frames", "lost", "on_busy", "overhearers", "peaks", "queue_dropped", "spec",
+        "windows_s",
     )  # fmt: skip
 
     def __init__(
@@ -58,6 +59,7 @@ class ChannelBase(ABC):
         self._sleepers = Sleepers()
         self.on_busy: Mapping[str, OnBusy] = {}
         """By sender: a callback that gets the start and end of each period in which the radio is busy."""
+        self.peaks: Peaks | None = None
         self.spec = spec
         self._compressed_bytes = cache(spec.compressed_bytes)
         self._bytes_on_air = cache(spec.bytes_on_air)
@@ -179,18 +181,40 @@ class ChannelBase(ABC):
             return LOST
         return CUT
 
+    def count_listening(self, device: str, listen_s: float) -> None:
+        """Count the time for which a class A device's receive windows are open."""
+        self.windows_s[device] += listen_s
+        self.mark_active(device)
+        if self.peaks is not None:
+            self.peaks.add("received_s", listen_s, target=device)
+
     def _refuse_oversized(self, sender: str, now_s: float) -> None:
         """Count a packet that is dropped because one of its frames exceeds the whole budget."""
         self._held_until_s[sender] = max(now_s, self._held_until_s.get(sender, now_s))
+        self._count_dropped(sender)
+
+    def _count_dropped(self, sender: str) -> None:
         self.queue_dropped[sender] += 1
+        if self.peaks is not None:
+            self.peaks.add("queue_dropped", 1, sender)
 
     def _count_lost(self, sender: str, hearer: str) -> None:
         self.lost[sender, hearer] += 1
         self.changed_hearers[sender].add(hearer)
+        if self.peaks is not None:
+            self.peaks.add("lost", 1, sender, hearer)
 
     def _count_addressed_s(self, sender: str, addressee: str | None, airtime_s: float) -> None:
         self._addressed_s[sender, addressee] += airtime_s
         self.changed_hearers[sender].add(addressee)
+        if self.peaks is None:
+            return
+        if addressee is None:
+            for hearer in self._hearers[sender]:
+                if hearer not in self.overhearers and hearer not in self._sleepers.names:
+                    self.peaks.add("received_s", airtime_s, target=hearer)
+        elif addressee in self._hearers[sender]:
+            self.peaks.add("received_s", airtime_s, target=addressee)
 
     def _count_addressed(
         self, sender: str, addressees: Iterable[str] | None, size_bytes: int, data: bool
@@ -265,7 +289,7 @@ class ChannelModel(ChannelBase):
         state = self._senders[sender]
         self.mark_active(sender)
         if not state.queue.has_room(now_s, size_bytes, self._spec_towards(sender, target).queue_bytes):
-            self.queue_dropped[sender] += 1
+            self._count_dropped(sender)
             return QUEUE_FULL
         state.packets += 1
         state.is_broadcast = target is None
@@ -325,11 +349,6 @@ class ChannelModel(ChannelBase):
         uncounted = self._senders[sender].uncounted
         return uncounted[-1].start_s if uncounted else 0.0
 
-    def next_uncounted_s(self, sender: str) -> float:
-        """When the sender's next packet that waits for the duty cycle starts; inf if none waits."""
-        uncounted = self._senders[sender].uncounted
-        return uncounted[0].start_s if uncounted else inf
-
     def _transmit_limited(
         self, sender: str, now_s: float, size_bytes: int, data: bool, target: str | None
     ) -> float:
@@ -358,6 +377,8 @@ class ChannelModel(ChannelBase):
                 _WaitingPacket(starts_s[0], target, size_bytes, data, airtime_s, lost_by=[])
             )
             self._settle(sender, now_s)
+            if self.peaks is not None and starts_s[0] > now_s:
+                self.peaks.settle_at(starts_s[0], partial(self._settle, sender))
         else:
             self._count(sender, target, size_bytes, data, airtime_s)
         return state.sent_s
@@ -393,6 +414,8 @@ class ChannelModel(ChannelBase):
         if data:
             self.data_bytes[sender] += on_air
         self.airtime_s[sender] += airtime_s
+        if self.peaks is not None:
+            self.peaks.add("sent_s", airtime_s, sender)
 
 
 class _WaitingPacket(Struct):

@@ -68,7 +68,7 @@ class ClassADownlinks:
         if heard_by and not self._windows.minimal:
             self._listen(device, [(now_s + window.closed_s, window) for window in windows])
         else:
-            self._channel.windows_s[device.name] += windows.listen_s
+            self._channel.count_listening(device.name, windows.listen_s)
             self._keep_busy(device, now_s + windows.rx2.closed_s)
 
     def on_downlink(self, device: Station, frame: Transmission) -> None:
@@ -106,8 +106,7 @@ class ClassADownlinks:
         if device.answered or not device.reach:
             return
         (_, window), *later = closings
-        self._channel.windows_s[device.name] += window.listen_s
-        self._channel.mark_active(device.name)
+        self._channel.count_listening(device.name, window.listen_s)
         if later:
             self._listen(device, later)
 

@@ -151,7 +151,7 @@ class ContendedChannel(ChannelBase):
             queue = station.held.setdefault(target, deque())
             queued_bytes = sum(packet.size_bytes for packet in queue)
         if queue and queued_bytes + size_bytes > self._spec_towards(sender, target).queue_bytes:
-            self.queue_dropped[sender] += 1
+            self._count_dropped(sender)
             decided(dict.fromkeys(hearers, QUEUE_FULL) | missed)
             return
         spec, factor = self._modulation(sender, target)
@@ -338,7 +338,10 @@ class ContendedChannel(ChannelBase):
     def _end_sending(self, station: Station) -> None:
         if station.sending:
             station.sending = False
-            self._tallies[station.name].sending_s += self._events.now - station.began_s
+            sending_s = self._events.now - station.began_s
+            self._tallies[station.name].sending_s += sending_s
+            if self.peaks is not None:
+                self.peaks.add("sending_s", sending_s, station.name)
 
     def _is_abandoned(self, station: Station, packet: Packet) -> bool:
         """Whether a failed packet counts in `AccessUsage.abandoned`.
@@ -458,6 +461,8 @@ class ContendedChannel(ChannelBase):
             self._downlinks.on_uplink(station, packet.factor, heard_by)
         if failed and COLLIDED in failed.values():
             self._tallies[station.name].collisions += 1
+            if self.peaks is not None:
+                self.peaks.add("collisions", 1, station.name)
 
     def _unready(self, hearers: list[str]) -> list[str]:
         """The hearers that are busy with another frame, or deaf while they try to send."""
@@ -652,6 +657,8 @@ class ContendedChannel(ChannelBase):
         airtime_s = frame.end_s - frame.start_s
         self._tallies[frame.sender].airtime_s += airtime_s
         self.airtime_s[frame.sender] += airtime_s
+        if self.peaks is not None:
+            self.peaks.add("sent_s", airtime_s, frame.sender)
         for hearer in hearers:
             if hearer not in self.overhearers and hearer not in asleep:
                 self._count_addressed_s(frame.sender, hearer, airtime_s)

@@ -17,6 +17,7 @@ from collections import deque
 from collections.abc import Callable
 from math import inf
 from random import Random
+from typing import Any, Protocol
 
 from underlay.links.duty_cycle import DutyCycle, exceeds_budget
 from underlay.links.loss import LossProcess, loss_process
@@ -101,6 +102,14 @@ OnBusy = Callable[[float, float], object]
 """Called with the start and end of each interval in which a sender is busy, as soon as they are known."""
 
 
+class Peaks(Protocol):
+    """Where a medium reports its work and losses in a long simulation. See `underlay.simulation.peaks`."""
+
+    def add(self, counter: Any, amount: float, source: str = "", target: str = "") -> None: ...
+
+    def settle_at(self, start_s: float, settle: Callable[[float], None]) -> None: ...
+
+
 class LinkModel:
     """State of one direction of a link. `arrival_of` is the hot path of both fabrics.
 
@@ -143,6 +152,7 @@ class LinkModel:
         "frames",
         "lost",
         "on_busy",
+        "peaks",
         "queue_dropped",
         "spec",
     )  # fmt: skip
@@ -152,6 +162,7 @@ class LinkModel:
     ) -> None:
         self._key = key
         self.on_busy: OnBusy | None = None
+        self.peaks: Peaks | None = None
         self._busy_until_s = 0.0
         self._duty_wait_until_s = -inf
         self._last_arrival_s = 0.0
@@ -203,8 +214,10 @@ class LinkModel:
             self.bytes_on_air += on_air
             if data:
                 self.data_bytes += on_air
+            if self.peaks is not None:
+                self.peaks.add("sent_s", airtime_s)
             if self._loss is not None and self._loss.lost(fragments, sent_s):
-                self.lost += 1
+                self._count_lost()
                 return LOST
         else:
             sent_s = self._schedule(now_s, size_bytes, fragments, on_air, data)
@@ -242,13 +255,6 @@ class LinkModel:
         start_s, _, _, _, _ = self._uncounted[-1]
         return start_s
 
-    def next_uncounted_s(self) -> float:
-        """When the next packet that waits for the duty cycle starts; inf if none waits."""
-        if not self._uncounted:
-            return inf
-        start_s, _, _, _, _ = self._uncounted[0]
-        return start_s
-
     def settle(self, now_s: float) -> None:
         """Count the packets that waited for the duty cycle and have started by `now_s`.
 
@@ -270,7 +276,7 @@ class LinkModel:
         if self._queue is None:
             self._queue = SendQueue()
         if not self._queue.has_room(now_s, size_bytes, spec.queue_bytes):
-            self.queue_dropped += 1
+            self._count_dropped()
             return QUEUE_FULL
         start_s = max(now_s, self._busy_until_s)
         airtime_s = on_air * self._s_per_byte
@@ -279,7 +285,7 @@ class LinkModel:
             spans = self._book(start_s, size_bytes, airtime_s)
             if not spans:
                 self._duty_wait_until_s = max(self._duty_wait_until_s, now_s)
-                self.queue_dropped += 1
+                self._count_dropped()
                 return QUEUE_FULL
             start_s, _ = spans[0]
             _, sent_s = spans[-1]
@@ -300,6 +306,8 @@ class LinkModel:
                 self._uncounted = deque()
             self._uncounted.append((start_s, on_air, data, airtime_s, lost))
             self.settle(now_s)
+            if self.peaks is not None and start_s > now_s:
+                self.peaks.settle_at(start_s, self.settle)
         else:
             self._count(on_air, data, airtime_s, lost)
         return LOST if lost else sent_s
@@ -356,8 +364,20 @@ class LinkModel:
         if data:
             self.data_bytes += on_air
         self.airtime_s += airtime_s
+        if self.peaks is not None:
+            self.peaks.add("sent_s", airtime_s)
         if lost:
-            self.lost += 1
+            self._count_lost()
+
+    def _count_lost(self) -> None:
+        self.lost += 1
+        if self.peaks is not None:
+            self.peaks.add("lost", 1)
+
+    def _count_dropped(self) -> None:
+        self.queue_dropped += 1
+        if self.peaks is not None:
+            self.peaks.add("queue_dropped", 1)
 
     def _take_opportunities(self, start_s: float, size_bytes: int) -> float:
         """Use the next delivery opportunities for a packet; returns the time of the last.

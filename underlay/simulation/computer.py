@@ -17,6 +17,7 @@ from underlay.plan import Plan
 from underlay.power.device_usage import CPU_PERIOD_S, DeviceUsage
 from underlay.simulation.disk import Disk
 from underlay.simulation.holdings import HoldingsRecorder
+from underlay.simulation.peaks import PeakMeter
 from underlay.simulation.streams import Listeners
 from underlay.tracing.trace import Cause, TraceWriter
 
@@ -122,6 +123,7 @@ class Computer:
         self.dropped = 0
         """Datagrams that found the backlog full since the last record."""
         self.sync_ms = device.drive.sync_ms if device.drive else plan.disk_sync_ms
+        self._peaks: PeakMeter | None = None
         self._saturated = False
         self.busy_s = self._busy_until_s = 0.0
         self.end_nodes = end_nodes
@@ -155,20 +157,29 @@ class Computer:
         self.mark_active()
         start_s = self._busy_until_s if self._busy_until_s > now_s else now_s
         self._busy_until_s = start_s + cost_s
+        if self._peaks is not None:
+            self._peaks.add_processor_time(start_s, self._busy_until_s)
         resume_s = self._busy_until_s - CPU_PERIOD_S
         if resume_s > now_s:
             self.paused = self._saturated = True
             self.events.at(resume_s, self._catch_up)
 
-    def spent(self) -> tuple[float, float, int]:
-        """The processor's time, the disk's time and the dropped datagrams since the last `usage`."""
-        # Work is charged in advance, so leave out the part that still lies in the future.
-        ahead_s = self._busy_until_s - self.events.now
-        processor_s = self.busy_s
-        if ahead_s > 0:
-            processor_s -= ahead_s
-            self.mark_active()  # The result will grow without another message.
-        return processor_s, self.disk.busy_s, self.dropped
+    def count_dropped(self) -> None:
+        """Count a datagram that found the backlog full."""
+        self.dropped += 1
+        self.mark_active()
+        if self._peaks is not None and self.service_s:
+            self._peaks.add("dropped", 1)
+
+    def report_peaks(self, processor: PeakMeter, disk: PeakMeter) -> None:
+        """Report to these meters whenever messages cost processor time, as `usage` does."""
+
+        def on_commit(sync_s: float) -> None:
+            if self.service_s:
+                disk.add("disk_s", sync_s)
+
+        self._peaks = processor
+        self.disk.on_commit = on_commit
 
     def usage(self) -> DeviceUsage | None:
         """Return the usage since the last call, and reset the counters.

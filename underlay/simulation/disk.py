@@ -51,6 +51,8 @@ class Disk:
     _on_used: Callable[[], None]
     """Called when `busy_s` or `written_bytes` grows."""
 
+    on_commit: Callable[[float], None] | None = None
+    """Called with the duration of each commit, when it begins."""
     size_bytes: float = inf
     """Capacity. A commit that exceeds it fails."""
     slow_s: float | None = None
@@ -167,6 +169,8 @@ class Disk:
             self._next = None
             sync_s = self._sync_s if self.slow_s is None else self.slow_s
             self.busy_s += sync_s
+            if self.on_commit is not None:
+                self.on_commit(sync_s)
             self._on_used()
             self._events.at(self._events.now + sync_s, self._end, commit)
 

@@ -116,8 +116,7 @@ class Endpoint:
             self.waiting += 1
             host.backlog.append((self._receive_late, sender, message))
         else:
-            host.dropped += 1
-            host.mark_active()
+            host.count_dropped()
             host.drops.at_device(host.name, "receive-buffer", sender, message, host.name)
 
     def count(self, message: Message, size_bytes: int, hops: int, copies: int = 1) -> None:

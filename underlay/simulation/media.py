@@ -7,7 +7,6 @@ loss come from `underlay.links.link` and `underlay.access.channel`.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from math import inf
 from random import Random
 from typing import Protocol
 
@@ -21,6 +20,7 @@ from underlay.links.duty_cycle import DutyCycle
 from underlay.links.link import CUT, LinkModel, OnBusy
 from underlay.links.spec import LinkSpec
 from underlay.network import Channel, Link, Network, hearer_rng, link_key, link_rng
+from underlay.simulation.peaks import PeakMeter
 from underlay.tracing.trace import LinkUsage, Overheard
 
 ArrivalOf = Callable[[float, int, bool], float]
@@ -67,12 +67,11 @@ class LinkHop:
     """One direction of a point-to-point link. The model is created on first use, as many links stay idle."""
 
     __slots__ = (
-        "_duty", "_meter", "_seed", "_used", "arrival_of", "contended", "cut", "gateways", "link", "medium",
-        "model", "on_busy", "open", "planned", "source", "spec", "target",
+        "_duty", "_meter", "_seed", "arrival_of", "contended", "cut", "gateways", "link", "medium",
+        "model", "on_busy", "open", "peaks", "planned", "source", "spec", "target",
     )  # fmt: skip
 
-    def __init__(self, seed: int, link: Link, source: str, duty: DutyCycle, used: list[LinkHop]) -> None:
-        self._used = used
+    def __init__(self, seed: int, link: Link, source: str, duty: DutyCycle) -> None:
         self._seed = seed
         self.link = link
         self.medium = link.name
@@ -87,6 +86,7 @@ class LinkHop:
         self.gateways: Gateways | None = None
         self.model: LinkModel | None = None
         self.on_busy: OnBusy | None = None
+        self.peaks: PeakMeter | None = None
         self.arrival_of: ArrivalOf = self._first_arrival
 
     def waits_for_duty_cycle(self, now_s: float) -> bool:
@@ -103,6 +103,8 @@ class LinkHop:
 
     def configure(self, spec: LinkSpec, nth: int) -> None:
         self.spec = spec
+        if self.peaks is not None and spec.duty_cycle_ratio < 1:
+            self.peaks.limited = True
         if self.model is not None:
             self.model.configure(self.spec, link_rng(self._seed, self.link, self.source, nth))
 
@@ -130,9 +132,9 @@ class LinkHop:
             rng = _UNUSED_RNG
         self.model = LinkModel(self.spec, rng, self._duty, link_key(self._seed, self.link, self.source))
         self.model.on_busy = self.on_busy
+        self.model.peaks = self.peaks
         # Later packets go straight to the model.
         self.arrival_of = self.model.arrival_of
-        self._used.append(self)
         return self.model
 
 
@@ -224,10 +226,14 @@ class Antenna:
         for position, hop in enumerate(hops):
             self._positions.setdefault(hop.target, position)
 
-    def usage(self, now_s: float) -> Iterator[LinkUsage | Overheard]:
+    def take_overheard(self) -> Iterator[Overheard]:
+        """Yield the record that names this sender's hearers, only once."""
         if self._overheard is not None:
             yield self._overheard
             self._overheard = None
+
+    def usage(self, now_s: float) -> Iterator[LinkUsage | Overheard]:
+        yield from self.take_overheard()
         cut_counts = [(hop.target, hop.cut) for hop in self._take_changed_hops()]
         yield from self._meter.read(self.model, now_s, cut_counts)
 
@@ -254,12 +260,11 @@ class Media:
         """The hops from each end device to its gateways."""
         self._gateways: list[Gateways] = []
         self._links: list[LinkHop] = []
-        self.used_links: list[LinkHop] = []
-        """The link hops that have a model, in the order of their first use."""
+        self._channels: dict[str, ChannelModel | ContendedChannel] = {}
         duties = {device.name: DutyCycle() for device in network.devices}
         for link in network.links:
             for source in (link.a, link.b):
-                hop = LinkHop(seed, link, source, duties[source], self.used_links)
+                hop = LinkHop(seed, link, source, duties[source])
                 self._links.append(hop)
                 self.hops[source].setdefault(hop.target, []).append(hop)
         listeners = listeners_of(network)
@@ -278,7 +283,7 @@ class Media:
 
     def _add_channel(self, network: Network, channel: Channel, seed: int, listeners: Listeners) -> None:
         coverage = network.coverage(channel, seed)
-        model = model_of(channel, self._events, coverage, seed)
+        model = self._channels[channel.name] = model_of(channel, self._events, coverage, seed)
         model.overhearers = frozenset(channel.members) - listeners.selective
         if isinstance(model, ContendedChannel):
             self.contended.append(model)
@@ -323,9 +328,14 @@ class Media:
             if record is not None:
                 yield record
 
-    def next_uncounted_on_channels_s(self) -> float:
-        """When the next packet that waits for a channel's duty cycle starts; inf if none waits."""
-        return min((model.next_uncounted_s(antenna.source) for antenna, model in self._queued), default=inf)
+    def report_peaks(self, new_meter: Callable[..., PeakMeter]) -> None:
+        """Give each direction of a link, and each channel, a meter. Call this before the first packet."""
+        for hop in self._links:
+            hop.peaks = new_meter(hop.medium, hop.source, hop.target)
+            hop.peaks.limited = hop.spec.duty_cycle_ratio < 1
+        for name, model in self._channels.items():
+            model.peaks = meter = new_meter(name)
+            meter.limited = model.duty_cycle_ratio < 1
 
     def channel_usage(self, now_s: float) -> Iterator[LinkUsage | Overheard | AccessUsage | Uplink]:
         """Yield the usage of all active senders on channels since the last call."""

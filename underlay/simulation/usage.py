@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from functools import cache
-from math import ceil, floor, inf
+from itertools import chain
+from math import ceil, floor
 from operator import itemgetter
 from typing import Any, get_args
 
@@ -16,16 +17,17 @@ from underlay.event_queue import EventQueue
 from underlay.plan import Plan
 from underlay.simulation.host import Host
 from underlay.simulation.media import Media
-from underlay.simulation.peaks import ChannelPeaks, HostPeaks, LinkPeaks
-from underlay.tracing.trace import Event, Overheard, TraceWriter
+from underlay.simulation.peaks import PeakMeter
+from underlay.tracing.trace import Event, TraceWriter
 from underlay.tracing.usage_grid import Cuts, UsageInterval
 
 _Entry = tuple[Event, str | None, str | None]
 """A record, its device and its node."""
+_METERED_EVENTS = ("link-usage", "access-usage", "uplink", "device-usage", "messages-sent")
 
 
 class Meters:
-    """Each method yields the usage since it was last called.
+    """Reads the usage since the last reading.
 
     A host adds its name to `active` when its counters change, so idle hosts are never visited.
     """
@@ -33,23 +35,21 @@ class Meters:
     def __init__(self, events: EventQueue, media: Media, hosts: Mapping[str, Host], active: set[str]) -> None:
         self.events = events
         self.media = media
-        self._hosts = list(hosts.values())
+        self.hosts = list(hosts.values())
         self._positions = {name: position for position, name in enumerate(hosts)}
         self._active = active
-        self._unreported: set[str] = set()
-        """The hosts that `take_active_hosts` has taken since the last call of `devices`."""
 
-    def links(self) -> Iterator[_Entry]:
-        return ((usage, None, None) for usage in self.media.link_usage(self.events.now))
+    def read(self) -> Iterator[_Entry]:
+        now_s = self.events.now
+        for record in chain(self.media.link_usage(now_s), self.media.channel_usage(now_s)):
+            yield record, None, None
+        yield from self._devices()
 
-    def channels(self) -> Iterator[_Entry]:
-        return ((usage, None, None) for usage in self.media.channel_usage(self.events.now))
-
-    def devices(self) -> Iterator[_Entry]:
+    def _devices(self) -> Iterator[_Entry]:
         """Take the usage of each active device, and then the message counts of its nodes."""
-        active = self._in_order(self._active | self._unreported)
+        positions = sorted(self._positions[name] for name in self._active)
+        active = [self.hosts[position] for position in positions]
         self._active.clear()
-        self._unreported.clear()
         for host in active:
             usage = host.usage()
             if usage is not None:
@@ -59,17 +59,6 @@ class Meters:
                 for counter in endpoint.sent.values():
                     if counter.count:
                         yield counter.take(), host.name, endpoint.name
-
-    def take_active_hosts(self) -> list[Host]:
-        """The hosts whose counters have changed since the last call of this method or of `devices`."""
-        active = self._in_order(self._active)
-        self._unreported |= self._active
-        self._active.clear()
-        return active
-
-    def _in_order(self, names: set[str]) -> list[Host]:
-        positions = sorted(self._positions[name] for name in names)
-        return [self._hosts[position] for position in positions]
 
 
 class PeriodicUsage:
@@ -85,10 +74,8 @@ class PeriodicUsage:
         """Do nothing. The interval is so short that a fault needs no extra record."""
 
     def flush(self) -> None:
-        meters = self._meters
-        for read in (meters.links, meters.channels, meters.devices):
-            for record, device, node in read():
-                self._trace.write(meters.events.now, record, device, node)
+        for record, device, node in self._meters.read():
+            self._trace.write(self._meters.events.now, record, device, node)
 
     def _report(self, number: int, _: object) -> None:
         self.flush()
@@ -98,8 +85,8 @@ class PeriodicUsage:
 class GriddedUsage:
     """Writes summed usage for each interval of `Plan.usage_grid`, and the peaks of single seconds.
 
-    Triggers and cascades that read usage still get a record for each second that had events, so they act as
-    in a short run. Only the file gets the sums.
+    The meters are read only at the end of an interval, unless a trigger or a cascade reads their records.
+    Those get a record for each second that had events, so they act as in a short run. The file gets the sums.
     """
 
     def __init__(self, plan: Plan, meters: Meters, trace: TraceWriter) -> None:
@@ -110,69 +97,79 @@ class GriddedUsage:
         self._cuts = Cuts(plan.usage_grid, (timed.at_s for timed in plan.faults))
         self._start_s = 0
         self._end_s = self._cuts.after(0)
+        self._watched = is_watched(trace)
         self._sums = _Sums()
-        self._links = LinkPeaks(meters.media.used_links)
-        self._channels = ChannelPeaks(plan.network) if plan.network.channels else None
-        self._hosts = HostPeaks()
-        self._links_watched = "link-usage" in trace.readers
-        self._devices_watched = "device-usage" in trace.readers or "messages-sent" in trace.readers
-        self._events.at(1.0, self._on_second, 1)
+        self._peak_meters: list[PeakMeter] = []
+        meters.media.report_peaks(self._new_peak_meter)
+        for host in meters.hosts:
+            host.report_peaks(self._new_peak_meter(host.name), self._new_peak_meter(host.name))
+        # A sender's peak also counts for its hearers, so the trace must name them first.
+        for antenna in chain.from_iterable(meters.media.antennas.values()):
+            for overheard in antenna.take_overheard():
+                trace.write(self._events.now, overheard)
+        self._wake_at(1)
 
     def on_fault(self) -> None:
         self._cuts.on_fault(self._events.now)
         self._end_s = self._cuts.after(self._start_s)
-        self._links.refresh()
+        next_second = floor(self._events.now) + 1
+        if next_second < self._wake_s:
+            self._wake_at(next_second)
 
     def flush(self) -> None:
+        """Write the last records of the run."""
+        for meter in self._peak_meters:
+            meter.finish()
+        self._end_interval()
+
+    def _new_peak_meter(self, *names: str) -> PeakMeter:
+        meter = PeakMeter(self._events, self._trace, *names)
+        self._peak_meters.append(meter)
+        return meter
+
+    def _wake_at(self, second: int) -> None:
+        self._wake_s = second
+        self._events.at(float(second), self._on_second, second)
+
+    def _on_second(self, second: int, _: object) -> None:
+        if second != self._wake_s:  # A fault has replaced this event.
+            return
+        if second >= self._end_s:
+            self._end_interval()
+        elif self._watched:
+            self._show_second()
+        # An interval's end is scheduled one second ahead, as in a short run. So it has the same place among
+        # the other events of its time, and they count in the same interval.
+        needed_s: float = self._end_s - 1
+        if self._watched:
+            needed_s = min(needed_s, self._events.next_s)
+        self._wake_at(max(second + 1, ceil(needed_s)))
+
+    def _end_interval(self) -> None:
         now_s = self._events.now
-        self._read(everything=True)
+        if self._watched:
+            self._show_second()
+            entries = self._sums.take()
+        else:
+            entries = self._meters.read()
         self._trace.write(now_s, UsageInterval(self._start_s))
-        for record, device, node in self._sums.take():
+        for record, device, node in entries:
             self._trace.write(now_s, record, device, node, watched=False)
         self._start_s = floor(now_s)
         self._end_s = self._cuts.after(self._start_s)
 
-    def _on_second(self, second: int, _: object) -> None:
-        if second >= self._end_s:
-            self.flush()
-        else:
-            self._read(everything=False)
-        # A packet that waited for a duty cycle starts without an event.
-        link_start_s = self._links.next_uncounted_s()
-        channel_start_s = self._meters.media.next_uncounted_on_channels_s()
-        next_s = min(self._events.next_s, link_start_s, channel_start_s)
-        # Skip the seconds in which nothing happens, but not the end of the interval.
-        if next_s == inf:
-            next_second = self._end_s
-        else:
-            next_second = min(self._end_s, max(second + 1, ceil(next_s)))
-        self._events.at(float(next_second), self._on_second, next_second)
-
-    def _read(self, *, everything: bool) -> None:
-        """Read the watched meters, or all with `everything`, and write the peaks to the trace."""
-        meters = self._meters
-        now_s = self._events.now
-        peaks = [*self._links.take(now_s), *self._hosts.take(meters.take_active_hosts())]
-        if everything or self._links_watched:
-            self._add(meters.links())
-        if self._channels is not None:
-            entries = list(meters.channels())
-            if entries:
-                self._add(entries)
-                peaks += self._channels.of([record for record, _, _ in entries])
-        if everything or self._devices_watched:
-            self._add(meters.devices())
-            self._hosts.restart()
-        for peak in peaks:
-            self._trace.write(now_s, peak)
-
-    def _add(self, entries: Iterable[_Entry]) -> None:
-        for record, device, node in entries:
-            if type(record) in (Overheard, Uplink):
-                self._trace.write(self._events.now, record, device, node)
+    def _show_second(self) -> None:
+        for record, device, node in self._meters.read():
+            if isinstance(record, Uplink):
+                self._trace.write(self._events.now, record)
             else:
                 self._trace.show(self._events.now, record, device, node)
                 self._sums.add(record, device, node)
+
+
+def is_watched(trace: TraceWriter) -> bool:
+    """Whether a trigger or a cascade reads the meters' records."""
+    return any(event in trace.readers for event in _METERED_EVENTS)
 
 
 class _Sums:

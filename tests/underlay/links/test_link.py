@@ -195,9 +195,13 @@ def test_packets_that_wait_for_the_duty_cycle_are_counted_when_they_start() -> N
     link = model(rate_kbps=8.0, duty_cycle_ratio=0.1, duty_cycle_period_s=0.0)
     for _ in range(3):
         link.arrival_of(0.0, 100)
-    assert (link.frames, link.next_uncounted_s(), link.uncounted_until_s()) == pytest.approx((1, 1.0, 2.0))
+    assert (link.frames, link.uncounted_until_s()) == pytest.approx((1, 2.0))
+    link.settle(0.99)
+    assert link.frames == 1
+    link.settle(1.01)
+    assert link.frames == 2
     link.settle(2.5)
-    assert (link.frames, link.next_uncounted_s(), link.uncounted_until_s()) == (3, inf, 0.0)
+    assert (link.frames, link.uncounted_until_s()) == (3, 0.0)
 
 
 def test_jitter_is_uniform_around_the_delay() -> None:
