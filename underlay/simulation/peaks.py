@@ -15,6 +15,7 @@ from underlay.tracing.trace import TraceWriter
 from underlay.tracing.usage_grid import BUSY_S, PeakCounter, UsagePeak
 
 _LOSSES = frozenset(("lost", "collisions", "queue_dropped", "dropped"))
+_ROUNDING_S = 1e-6
 _Log = list[tuple[PeakCounter, str, str, float]]
 """What was reported in one second: each counter, source, target and amount."""
 
@@ -22,8 +23,8 @@ _Log = list[tuple[PeakCounter, str, str, float]]
 class PeakMeter:
     """Writes the peaks of one resource: a direction of a link, a channel, a processor or a disk.
 
-    Losses are always written, and work if there is `BUSY_S` of it in a second. A sender's airtime is also
-    written if its queue overflows, or if it is `limited`.
+    Losses are always written, and work if there is `BUSY_S` of it in a second. A sender's lighter work is
+    written too if its queue overflows, or if it is `limited`.
 
     Args:
         name: the link, channel or device.
@@ -61,12 +62,15 @@ class PeakMeter:
             self._due = False
         self._log.append((counter, source, target, amount))
         self._total += amount
-        if (self._total >= BUSY_S or (self.limited and counter == "sent_s")) and not self._due:
+        if (self._total >= BUSY_S or (self.limited and counter != "received_s")) and not self._due:
             self._due = True
             self._events.at(self._end_s, self._write, self._log)
 
     def add_processor_time(self, start_s: float, end_s: float) -> None:
         """Count work that lies ahead, each part in its own second."""
+        if end_s < self._end_s:  # The usual case: another short message in the same second.
+            self.add("processor_s", end_s - start_s)
+            return
         next_second_s = floor(self._events.now) + 1.0
         if start_s < next_second_s:
             self.add("processor_s", min(end_s, next_second_s) - start_s)
@@ -94,8 +98,13 @@ class PeakMeter:
                 work_s[source] = max(amount, work_s.get(source, 0.0))
         busy = sum(work_s.values()) >= BUSY_S
         for (counter, source, target), amount in totals.items():
-            held_back = counter == "sent_s" and (self.limited or ("queue_dropped", source, "") in totals)
-            if amount and (busy or held_back or counter in _LOSSES or amount >= BUSY_S):
+            if busy or counter in _LOSSES or amount >= BUSY_S:
+                is_peak = amount > 0
+            elif counter == "sending_s":  # Without back-off, it only repeats the airtime.
+                is_peak = self.limited and amount > totals.get(("sent_s", source, ""), 0.0) + _ROUNDING_S
+            else:
+                is_peak = counter == "sent_s" and (self.limited or ("queue_dropped", source, "") in totals)
+            if is_peak:
                 names = self._names(counter, source or self._source, target or self._target)
                 digits = 9 if counter in ("sent_s", "received_s") else 6
                 self._trace.write(self._events.now, UsagePeak(counter, names, round(amount, digits)))
