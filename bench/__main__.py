@@ -29,6 +29,7 @@ BENCHMARKS = {
     "radio": "a day of 1,000 LoRa nodes around one gateway",
     "scale": "time and memory of whole simulated runs, up to ten thousand birdhouses",
     "quiet": "a week of a quiet network under each architecture",
+    "weeks": "a week of a greenhouse and of 100 LoRaWAN nodes, beside another release if one is given",
     "kv": "the storage tier beside etcd",
     "kv_handlers": "the longest handler of a storage host, for commands at the limits",
     "kv_faults": "the storage tier without its leader, after a million writes, while keys move",
