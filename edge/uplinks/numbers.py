@@ -14,6 +14,7 @@ from __future__ import annotations
 
 import struct
 from contextlib import suppress
+from functools import lru_cache
 
 _SHORT = struct.Struct("!f")
 _LONG = struct.Struct("!cd")
@@ -36,6 +37,7 @@ def leading_bytes(data: bytes) -> int:
     return _LONG.size if data.startswith(_LONG_MARK) else _SHORT.size
 
 
+@lru_cache(maxsize=4096)  # In a simulation, the receiver decodes what `encode` has just decoded.
 def decode(data: bytes) -> float | None:
     """The number. None if the size is wrong, as after a faulty link has altered the frame."""
     if len(data) != leading_bytes(data):
