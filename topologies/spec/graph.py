@@ -6,6 +6,7 @@ end at one, but never passes through it.
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections import Counter, deque
 from collections.abc import Collection, Iterable, Iterator, Sequence
 
@@ -84,51 +85,46 @@ def cut_off_by(
 ) -> dict[str, int]:
     """Count the other birdhouses that each device's failure cuts off from all sinks.
 
-    Sinks, and devices that cut off none, are left out.
+    Sinks, and devices that cut off none, are left out. A device comes after those that it cuts off.
     """
     root_edges = [(_VIRTUAL_ROOT, sink) for sink in sinks]
-    peers = _peers([*edges, *root_edges])
-    if leaves:
-        cut_off = _cut_off_with_leaves(peers, birdhouses, leaves)
-    else:
-        cut_off = _cut_off_without_leaves(peers, birdhouses)
-    left_out = (_VIRTUAL_ROOT, *sinks)
-    return {device: count for device, count in cut_off.items() if count > 0 and device not in left_out}
-
-
-def _cut_off_without_leaves(peers: dict[str, list[str]], birdhouses: Iterable[str]) -> Counter[str]:
-    """A device cuts off the subtree of each child that has no other path to the root."""
-    birdhouses_in_subtree = Counter(birdhouses)  # at first, each birdhouse counts only itself
-    cut_off = Counter[str]()
-    for device, parent, needs_parent in _depth_first(peers, _VIRTUAL_ROOT):
-        birdhouses_in_subtree[parent] += birdhouses_in_subtree[device]
-        if needs_parent:
-            cut_off[parent] += birdhouses_in_subtree[device]
-    return cut_off
-
-
-def _cut_off_with_leaves(
-    peers: dict[str, list[str]], birdhouses: Iterable[str], leaves: Collection[str]
-) -> Counter[str]:
-    """Count with dominators, because leaves make the graph directed and `_depth_first` does not apply.
-
-    A dominator of a device lies on every path from the root to it, so its failure cuts that device off.
-    """
-    import networkx as nx
-
-    graph: nx.DiGraph[str] = nx.DiGraph()
-    for device, neighbours in peers.items():
-        if device not in leaves:
-            graph.add_edges_from((device, neighbour) for neighbour in neighbours)
-    nearest_dominator = nx.immediate_dominators(graph, _VIRTUAL_ROOT)
-
+    dominator_of = _dominators(_peers([*edges, *root_edges]), set(leaves))
     birdhouses_at = Counter(birdhouses)  # 1 for a birdhouse, and 0 for any other device
     cut_off = Counter[str]()
     # Farthest first, so that each count is complete before it is passed on.
-    for device in reversed(_reached(peers, _VIRTUAL_ROOT, leaves)):
-        if device != _VIRTUAL_ROOT:
-            cut_off[nearest_dominator[device]] += birdhouses_at[device] + cut_off[device]
-    return cut_off
+    devices = list(reversed(dominator_of))
+    for device in devices:
+        cut_off[dominator_of[device]] += birdhouses_at[device] + cut_off[device]
+    return {device: cut_off[device] for device in devices if cut_off[device] and device not in sinks}
+
+
+def _dominators(peers: dict[str, list[str]], leaves: set[str]) -> dict[str, str]:
+    """The nearest dominator of each reachable device. Each device comes after its dominator.
+
+    A dominator of a device lies on every path from the root to it, so its failure cuts that device off.
+    The dominators form a tree. No path crosses a leaf, so the tree is built without the leaves. Each leaf
+    then goes below the lowest common ancestor of its peers.
+    """
+    forwarding = {device: [peer for peer in own if peer not in leaves] for device, own in peers.items()}
+    dominator_of: dict[str, str] = {}
+    for device, parent, needs_parent in reversed(list(_depth_first(forwarding, _VIRTUAL_ROOT))):
+        dominator_of[device] = parent if needs_parent else dominator_of[parent]
+
+    # Walk down the tree, and number the devices. The common ancestor of the current device and an earlier one
+    # is the last device on the current path whose number is not above that of the earlier one.
+    children_first = [device for device, _, _ in _depth_first(_peers(dominator_of.items()), _VIRTUAL_ROOT)]
+    order = [_VIRTUAL_ROOT, *reversed(children_first)]
+    path: list[int] = []
+    first_peer: dict[str, int] = {}
+    for number, device in enumerate(order):
+        while path and order[path[-1]] != dominator_of[device]:
+            path.pop()
+        path.append(number)
+        for peer in peers.get(device, ()):
+            if peer in leaves:
+                ancestor = path[bisect_right(path, first_peer.setdefault(peer, number)) - 1]
+                dominator_of[peer] = order[ancestor]
+    return dominator_of
 
 
 def _depth_first(peers: dict[str, list[str]], root: str) -> Iterator[tuple[str, str, bool]]:

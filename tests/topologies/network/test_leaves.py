@@ -7,6 +7,7 @@ from random import Random
 import pytest
 
 import birdhouse
+from tests.steps import steps
 from topologies.network.topology import build_topology
 from topologies.spec.graph import cut_off_by, hops_from
 from topologies.spec.reader import parse_spec
@@ -135,3 +136,27 @@ def test_a_site_reports_its_unheard_devices_first_and_its_assumed_loss():
     assert diagnostics["default-loss"].key == "links.radio.loss_ratio"
     explicit = build_topology(parse_spec(text.replace("shared", "loss_ratio = 0.05, shared")))
     assert "default-loss" not in {diagnostic.code for diagnostic in explicit.diagnostics}
+
+
+def test_the_search_for_cuts_grows_with_the_size_of_the_network():
+    def ring_with_leaves(size):
+        names = [f"n{n}" for n in range(size)]
+        leaves = [f"leaf{n}" for n in range(size)]
+        edges = [(names[n - 1], names[n]) for n in range(size)]
+        edges += [(leaf, names[peer]) for n, leaf in enumerate(leaves) for peer in (n, -n)]
+        return steps(lambda: cut_off_by(edges, names + leaves, ["n0"], leaves), "")
+
+    ring_with_leaves(3)  # imports
+    assert ring_with_leaves(400) < 11 * ring_with_leaves(40)
+
+
+@pytest.mark.parametrize("seed", range(40))
+def test_cuts_of_sparse_networks_agree_with_removing_each_device(seed):
+    rng, names = Random(seed), [f"n{n}" for n in range(25)]
+    edges = [(name, rng.choice(names[max(0, n - 3) : n])) for n, name in enumerate(names) if n]
+    edges += [tuple(rng.sample(names, 2)) for _ in range(2)]
+    leaves = [f"leaf{n}" for n in range(10)]
+    edges += [(leaf, peer) for leaf in leaves for peer in rng.sample(names + leaves, 3) if peer != leaf]
+    reached = hops_from(edges, "n0", leaves)
+    lost = {name: len(reached) - len(hops_from(edges, "n0", [*leaves, name])) for name in names[1:]}
+    assert cut_off_by(edges, names + leaves, ["n0"], leaves) == {name: n for name, n in lost.items() if n}
