@@ -11,14 +11,16 @@ from typing import Any
 from msgspec.structs import replace
 
 from edge.sensors.values import number_in
-from topologies.explaining.stored_observations import scheduled_observations
+from topologies.explaining.stored_observations import EVENTS, OnRecord, scheduled_observations
 from topologies.manifest import Manifest
 from topologies.metrics.ledger.analysis import DeliveryAnalysis
 from topologies.metrics.ledger.totals import FATES
+from topologies.metrics.records import reads
 from topologies.metrics.records.trace_data import TraceData
 from topologies.metrics.summary import read_summary
 from topologies.metrics.timeliness.delivery import Pairs
 from underlay.errors import InputError
+from underlay.tracing.trace import Record
 
 
 def reading_rows(folder: Path) -> list[dict[str, Any]]:
@@ -27,7 +29,8 @@ def reading_rows(folder: Path) -> list[dict[str, Any]]:
         raise InputError("there is no such folder", file=folder)
     Manifest.read(folder)  # refuses a folder that holds no run
     rows: dict[str, dict[str, Any]] = {}
-    for true, stored, unit, fault in scheduled_observations(folder):
+    shared = _SharedPass()
+    for true, stored, unit, fault in scheduled_observations(folder, shared.read):
         rows[str(true.id)] = {
             "device": true.id.device,
             "kind": true.kind,
@@ -37,9 +40,8 @@ def reading_rows(folder: Path) -> list[dict[str, Any]]:
             "value": number_in(stored.payload) if stored else None,
             "fault": fault,
         }
-    trace = _whole_trace(folder)
-    fates = _fates_at_the_sink(trace)
-    latencies_s = _latencies_at_the_sink_s(trace)
+    fates = _fates_at_the_sink(shared.trace)
+    latencies_s = _latencies_at_the_sink_s(shared.trace)
     for id_, row in rows.items():
         row["fate"] = fates.get(id_)
         row["latency_s"] = latencies_s.get(id_)
@@ -54,9 +56,21 @@ def ids_under_way(folder: Path) -> set[str]:
     return {id_ for id_, fate in fates.items() if fate == "under_way"}
 
 
-def _whole_trace(folder: Path) -> TraceData:
+class _SharedPass:
+    """Reads a trace once, for the ledger and for `scheduled_observations`."""
+
+    def read(self, folder: Path, on_record: OnRecord) -> None:
+        self._pass_on = on_record
+        self.trace = _whole_trace(folder, self)
+
+    @reads(*EVENTS)
+    def _on_record(self, record: Record) -> None:
+        self._pass_on(record)
+
+
+def _whole_trace(folder: Path, *readers: object) -> TraceData:
     """A trace that counts the whole run. Jobs are not limited to the measurement window."""
-    trace = TraceData.of(folder)
+    trace = TraceData.of(folder, *readers)
     trace.manifest = replace(trace.manifest, warmup_s=0.0, stop_s=trace.manifest.duration_s)
     return trace
 

@@ -11,7 +11,7 @@ from __future__ import annotations
 import gzip
 import shlex
 import zlib
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, Literal, NamedTuple
 
@@ -31,6 +31,18 @@ if TYPE_CHECKING:
     from topologies.planning.experiment import Experiment
 
 FILE = "sensors.json.gz"
+EVENTS = (
+    "generated",
+    "misread",
+    "stored",
+    "found-stored",
+    "audit-began",
+    "audit-ended",
+    "fault-applied",
+    "run-ended",
+)
+"""The records of the trace that rebuilding needs."""
+OnRecord = Callable[[Record], None]
 
 
 class _Sources(msgspec.Struct, frozen=True):
@@ -63,14 +75,24 @@ def stored_observations(folder: Path) -> Iterator[Observation]:
     return (scheduled.stored for scheduled in scheduled_observations(folder) if scheduled.stored)
 
 
-def scheduled_observations(folder: Path) -> Iterator[Scheduled]:
-    """Yield every observation that was due, sensor by sensor. Raises InputError."""
+def _read_records(folder: Path, on_record: OnRecord) -> None:
+    for record in read_written(folder / "trace.jsonl"):
+        if record["event"] in EVENTS:
+            on_record(record)
+
+
+def scheduled_observations(
+    folder: Path, read: Callable[[Path, OnRecord], None] = _read_records
+) -> Iterator[Scheduled]:
+    """Yield every observation that was due, sensor by sensor. Raises InputError.
+
+    `read` passes on the trace's `EVENTS`. A caller that needs more of the trace can read it in that pass.
+    """
     sources = _read_sources(folder)
     repeat = _repeat_hint(folder)
     history = _History(sources.clocks)
     if (folder / "trace.jsonl").is_file():
-        for record in read_written(folder / "trace.jsonl"):
-            history.add(record)
+        read(folder, history.add)
     if not history.has_ended:
         raise InputError("its trace.jsonl is missing or truncated", file=folder, hint=repeat)
     stored = history.stored()

@@ -252,12 +252,12 @@ class Summary(msgspec.Struct, frozen=True, kw_only=True):
         return figures.row_of(self)
 
 
-def summarize(folder: Path) -> Summary:
+def summarize(folder: Path, analysis: DeliveryAnalysis | None = None) -> Summary:
     """Compute a run's metrics and write `summary.json` and `summary.csv` into its folder.
 
-    Raises InputError if `folder` is not a run folder.
+    `analysis` is that of the run, if the caller has it. Raises InputError if `folder` is not a run folder.
     """
-    summary = summary_of(TraceData.of(folder))
+    summary = summary_of(analysis.trace if analysis else TraceData.of(folder), analysis)
     return _saved(_with_stored_fault_figures(summary, _stored(folder)), folder)
 
 
@@ -346,11 +346,11 @@ def to_csv(summaries: Iterable[Summary]) -> str:
 
 
 @rare_collections()
-def summary_of(trace: TraceData) -> Summary:
+def summary_of(trace: TraceData, analysis: DeliveryAnalysis | None = None) -> Summary:
     """Compute all metrics."""
     manifest = trace.manifest
     start_s, stop_s = manifest.warmup_s, manifest.stop_s
-    analysis = DeliveryAnalysis(trace)
+    analysis = analysis or DeliveryAnalysis(trace)
     use = StoreUse(analysis)
     pairs = analysis.pairs
     to_sink = analysis.to_sink

@@ -22,10 +22,14 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
 from underlay.support.files import write_whole
+
+if TYPE_CHECKING:
+    from topologies.reporting.playback.excerpts import Excerpts
 
 
 def write(
@@ -34,11 +38,12 @@ def write(
     names: Sequence[str] = (),
     warnings: Sequence[Diagnostic] = (),
     figure: str | None = None,
+    excerpts: Excerpts | None = None,
 ) -> None:
     """Write the report on the runs in `folders` to `target`: one HTML page without external resources.
 
     `names` labels the runs if their architectures do not distinguish them. `warnings` adds to their own.
-    `figure` is the column that the curves of a sweep show.
+    `figure` is the column that the curves of a sweep show. `excerpts` spare it from reading those traces.
     Raises InputError if `folders` is empty or contains something other than a run folder.
     """
     # Imported late: `birdhouse check` draws its network with this package and needs no metrics.
@@ -47,4 +52,4 @@ def write(
 
     if not folders:
         raise InputError("there is no run to report on")
-    write_whole(target, render(shown_runs(folders, names), warnings, target.parent, figure))
+    write_whole(target, render(shown_runs(folders, names), warnings, target.parent, figure, excerpts))

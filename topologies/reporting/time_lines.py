@@ -6,24 +6,25 @@ from collections import defaultdict
 from collections.abc import Sequence
 from math import inf
 
-from topologies.metrics.ledger.analysis import DeliveryAnalysis
 from topologies.metrics.records.job_attempts import read_histories
-from topologies.metrics.records.trace_data import TraceData, has_end_record
+from topologies.metrics.records.trace_data import has_end_record
 from topologies.reporting.answer.phrases import naming_in_words
 from topologies.reporting.answer.store import STORE_NAMES
 from topologies.reporting.charts.job_lanes import job_chart
 from topologies.reporting.charts.lanes import Chart, time_text
-from topologies.reporting.charts.store_lanes import StoreLanes
 from topologies.reporting.playback.axis import Axis
-from topologies.reporting.playback.section import TRACE_BYTES_MAX
+from topologies.reporting.playback.excerpts import TRACE_BYTES_MAX, Excerpt, Excerpts, excerpt_of
 from topologies.reporting.shown_runs import ShownRun, labels_of
 
 
-def store_charts(shown: Sequence[ShownRun], trace_bytes_max: float = TRACE_BYTES_MAX) -> list[Chart]:
+def store_charts(
+    shown: Sequence[ShownRun], trace_bytes_max: float = TRACE_BYTES_MAX, excerpts: Excerpts | None = None
+) -> list[Chart]:
     """A time line for each kind of store: of its first seed's runs, the one that was unavailable longest.
 
     Runs whose trace is incomplete, or larger than `trace_bytes_max`, are passed over.
     """
+    excerpts = {} if excerpts is None else excerpts
     by_kind: defaultdict[str, list[ShownRun]] = defaultdict(list)
     for run in shown:
         if run.manifest.storage in STORE_NAMES and _is_readable(run, trace_bytes_max):
@@ -34,12 +35,12 @@ def store_charts(shown: Sequence[ShownRun], trace_bytes_max: float = TRACE_BYTES
         # Differences below a tenth of a second do not show.
         run = max(first_seed, key=lambda run: round(run.summary.tier.unavailable_s, 1))
         title = f"The {STORE_NAMES[kind]} store over time{_which(run, runs)}"
-        charts.append(_labelled(_store_chart(run, title), run))
+        charts.append(_labelled(_store_chart(run, excerpt_of(run.folder, excerpts), title), run))
     return charts
 
 
 def job_charts(
-    shown: Sequence[ShownRun], trace_bytes_max: float = TRACE_BYTES_MAX
+    shown: Sequence[ShownRun], trace_bytes_max: float = TRACE_BYTES_MAX, excerpts: Excerpts | None = None
 ) -> list[tuple[str, Chart]]:
     """The name and time line of each job of one run: the first of those that repeated the most tasks.
 
@@ -51,7 +52,8 @@ def job_charts(
         return []
     run = max(runs, key=lambda run: run.summary.job_repeated_tasks or 0)
     charts = []
-    for job in read_histories(run.folder):
+    excerpt = excerpts.get(run.folder) if excerpts else None
+    for job in excerpt.jobs if excerpt else read_histories(run.folder):
         title = f"The job “{job.name}” over time{_which(run, runs)}"
         chart = job_chart(title, job, run.manifest, run.summary.outages)
         charts.append((job.name, _labelled(chart, run)))
@@ -70,16 +72,16 @@ def _is_readable(run: ShownRun, trace_bytes_max: float) -> bool:
     return (run.folder / "trace.jsonl").stat().st_size <= trace_bytes_max and has_end_record(run.folder)
 
 
-def _store_chart(run: ShownRun, title: str) -> Chart:
+def _store_chart(run: ShownRun, excerpt: Excerpt, title: str) -> Chart:
     end_s = run.manifest.duration_s
-    store = StoreLanes(DeliveryAnalysis(TraceData.of(run.folder)))
+    lanes, notes = excerpt.store_lanes, excerpt.store_notes
     axis = Axis(end_s, ((outage.start_s, outage.until(end_s)) for outage in run.summary.outages))
     if not axis.stretched:
-        return Chart(title, store.lanes, 0.0, end_s, notes=store.notes)
+        return Chart(title, lanes, 0.0, end_s, notes=notes)
     stretch = f"The axis is uneven: the time around faults is {axis.stretch:.0f} times as wide."
     times_s = [0, end_s, *(round(t_s) for period in (*axis.faults, *axis.stretched) for t_s in period)]
     ticks = {t_s: time_text(t_s, end_s, 0) for t_s in times_s}
-    return Chart(title, store.lanes, 0.0, end_s, axis.share, [*store.notes, stretch], ticks)
+    return Chart(title, lanes, 0.0, end_s, axis.share, [*notes, stretch], ticks)
 
 
 def _labelled(chart: Chart, run: ShownRun) -> Chart:
@@ -98,6 +100,7 @@ def _labelled(chart: Chart, run: ShownRun) -> Chart:
 
 def printed_charts(shown: Sequence[ShownRun], figure: str | None) -> list[Chart]:
     """The time lines that `--figure` names: `store`, `job`, or by default all. Empty for any other name."""
-    store = store_charts(shown, inf) if figure in ("store", None) else []
-    jobs = job_charts(shown, inf) if figure in ("job", None) else []
+    excerpts: Excerpts = {}
+    store = store_charts(shown, inf, excerpts) if figure in ("store", None) else []
+    jobs = job_charts(shown, inf, excerpts) if figure in ("job", None) else []
     return store + [chart for _, chart in jobs]

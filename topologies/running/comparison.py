@@ -14,7 +14,7 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from itertools import groupby, product
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import msgspec
 
@@ -39,6 +39,9 @@ from underlay import diagnostics
 from underlay.errors import InputError
 from underlay.support.file_names import file_names
 from underlay.support.pool import Workers, send_note
+
+if TYPE_CHECKING:
+    from topologies.reporting.playback.excerpts import Excerpts
 
 SET_ASIDE = "set-aside"
 """The subfolder for invalid attempts that were repeated. They count in no metric."""
@@ -184,6 +187,7 @@ def run_comparison(
             _warn_in_advance(cases, chosen)
         budget = None if simulated else budget_for(case.experiment for case in cases)
     records: list[CaseRecord] = []
+    excerpts: Excerpts = {}
 
     def keep(unfinished: Path) -> str | None:
         count = _keep_finished(unfinished, cases, records)
@@ -196,11 +200,12 @@ def run_comparison(
 
     with priority_for(chosen), atomic_folder(folder, keep, say) as unfinished, progress:
         with prompt_workers(pool_size, on_step, preload) as pool:
-            runner = _Runner(chosen, unfinished, command, repeat_late, many_seeds, budget)
-            runner.run_all(cases, pool, records, say_heading, on_step)
+            drawn_seed = spec.seed if report else None
+            runner = _Runner(chosen, unfinished, command, repeat_late, many_seeds, budget, drawn_seed)
+            runner.run_all(cases, pool, records, excerpts, say_heading, on_step)
         _write_index(unfinished, records)
         if report:
-            write_reports(Comparison(unfinished), figure)
+            write_reports(Comparison(unfinished), figure, excerpts)
     result = Comparison(folder)
     if warn:
         diagnostics.report(result.diagnostics)
@@ -281,11 +286,19 @@ class _Runner(msgspec.Struct, frozen=True):
     many_seeds: bool
     budget: TimeBudget | None = None
     """For emulations, which run in this process."""
+    drawn_seed: int | None = None
+    """The seed whose runs the report will draw."""
 
     def run_all(
-        self, cases: Sequence[Case], pool: Workers, records: list[CaseRecord], say: OnMessage, on_step: OnStep
+        self,
+        cases: Sequence[Case],
+        pool: Workers,
+        records: list[CaseRecord],
+        excerpts: Excerpts,
+        say: OnMessage,
+        on_step: OnStep,
     ) -> None:
-        """Append the record of each finished run to `records`, in the order of the cases.
+        """Append the record of each finished run to `records`, in the order of the cases. Add its `excerpts`.
 
         The victims of `--targeted` are the busiest devices, and only the runs without failures show who that
         is. Those runs come first for each point of the sweep. So the cases go to the pool in groups, and a
@@ -300,20 +313,25 @@ class _Runner(msgspec.Struct, frozen=True):
                 label = case.label(self.many_seeds)
                 say(f"[{len(records) + 1}/{len(cases)}] {label}: {run_time(case.spec.duration_s)}")
                 if pool.count > 1:
-                    records.append(next(results))
+                    record, excerpt = next(results)
                 else:  # run it in this process, where it can report its progress directly
-                    records.append(self._run(case, say, on_step))
+                    record, excerpt = self._run(case, say, on_step)
+                records.append(record)
+                excerpts.update(excerpt)
 
-    def _run_in_worker(self, case: Case) -> CaseRecord:
+    def _run_in_worker(self, case: Case) -> tuple[CaseRecord, Excerpts]:
         return self._run(case, quiet, send_note)
 
-    def _run(self, case: Case, say: OnMessage, on_step: OnStep) -> CaseRecord:
+    def _run(self, case: Case, say: OnMessage, on_step: OnStep) -> tuple[CaseRecord, Excerpts]:
         _victims, weight = case.failures or (None, 1.0)
         experiment = case.with_victims()
         label = case.label(self.many_seeds)
         folder = self.partial / case.folder
         fields: dict[str, Any] = {"command": self.command, "kills": case.kills, "weight": weight}
         fields["budget"] = self.budget
+        excerpts: Excerpts = {}
+        if case.spec.seed == self.drawn_seed:
+            fields["excerpts"] = excerpts
         folder.mkdir()
         with watched(on_step, case.folder, experiment) as pauses:
             manifest = run_experiment(
@@ -328,7 +346,7 @@ class _Runner(msgspec.Struct, frozen=True):
             if self.budget is not None:
                 self.budget.add(self.budget.current)
             run_experiment(experiment, self.chosen, folder, say, **fields, set_aside=(validity.reason,))
-        return case.record()
+        return case.record(), excerpts
 
 
 def _with_busiest(case: Case, partial: Path, before: Iterable[CaseRecord]) -> Case:
@@ -347,12 +365,17 @@ def _check_distinct(option: str, names: Sequence[str]) -> None:
             raise InputError(f"an architecture is given twice: {name!r}", key=option, hint="name each once")
 
 
-def write_reports(comparison: Comparison, figure: str | None = None) -> None:
+def write_reports(
+    comparison: Comparison, figure: str | None = None, excerpts: Excerpts | None = None
+) -> None:
     """Write `report.html`, after the pages on each point of a sweep to which it links."""
+    excerpts = {} if excerpts is None else excerpts
     pages = SweepPages(case.settings for case in comparison.cases)
     for group in comparison.together():
         if group.settings:
             folders = [run.folder for run in group.runs]
-            write_page(folders, comparison.folder / pages.name(group.settings), group.names)
+            write_page(
+                folders, comparison.folder / pages.name(group.settings), group.names, excerpts=excerpts
+            )
     folders = [run.folder for run in comparison.runs]
-    write_page(folders, comparison.folder / "report.html", comparison.names(), (), figure)
+    write_page(folders, comparison.folder / "report.html", comparison.names(), (), figure, excerpts)

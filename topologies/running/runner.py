@@ -10,7 +10,7 @@ from contextlib import AbstractContextManager, suppress
 from contextvars import Context
 from hashlib import sha256
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import msgspec
 from msgspec.structs import replace
@@ -38,6 +38,9 @@ from underlay.diagnostics import Collector, Diagnostic, collecting, grouped, log
 from underlay.errors import InputError
 from underlay.plan import Plan
 from underlay.support.garbage_collection import rare_collections
+
+if TYPE_CHECKING:
+    from topologies.reporting.playback.excerpts import Excerpts
 
 OnMessage = Callable[[str], None]
 """Receives progress messages and warnings."""
@@ -82,12 +85,14 @@ def run_experiment(
     pauses: Iterable[float] = (),
     *,
     known: Sequence[Diagnostic] | None = None,
+    excerpts: Excerpts | None = None,
     **fields: Any,
 ) -> Manifest:
     """Run an experiment into an existing empty folder. Raises RunFailed.
 
     `pauses` are for the simulation (`topologies.running.progress`).
     `known` is the result of `known_before`, if the caller has it. `fields` go to `record_run`.
+    If a report will follow, `excerpts` gets what it needs of the trace.
     """
     with rare_collections():
         plan = build_plan(experiment)
@@ -102,9 +107,23 @@ def run_experiment(
     manifest = _analyse_captures(experiment, manifest, folder)
     if experiment.jobs:
         _write_job_results(experiment, folder)
-    with rare_collections():
-        summarize(folder)
+    _summarize(folder, excerpts)
     return manifest
+
+
+@rare_collections()
+def _summarize(folder: Path, excerpts: Excerpts | None) -> None:
+    if excerpts is None:
+        summarize(folder)
+        return
+    from topologies.reporting.playback.excerpts import TRACE_BYTES_MAX, TracePass
+
+    if (folder / "trace.jsonl").stat().st_size > TRACE_BYTES_MAX:  # The report would not draw it.
+        summarize(folder)
+        return
+    trace_pass = TracePass(folder)
+    summarize(folder, trace_pass.analysis)
+    excerpts[folder] = trace_pass.excerpt()
 
 
 def keep_run(experiment: Experiment, folder: Path, *missing: Diagnostic) -> bool:
@@ -359,8 +378,9 @@ def write_page(
     names: Sequence[str] = (),
     warnings: Sequence[Diagnostic] = (),
     figure: str | None = None,
+    excerpts: Excerpts | None = None,
 ) -> None:
     """Write the report on these runs. `names` replace the names of their architectures."""
     from topologies import reporting  # imports matplotlib, which a run does not need
 
-    reporting.write(folders, target, names, warnings, figure)
+    reporting.write(folders, target, names, warnings, figure, excerpts)

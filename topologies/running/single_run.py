@@ -94,7 +94,7 @@ def run(
     with warnings_to(say), priority_for(choice):
         early_diagnostics = known_before(experiment, choice)
         diagnostics.report(early_diagnostics)
-        fields: dict[str, Any] = {"command": command}
+        fields: dict[str, Any] = {"command": command, "excerpts": {} if report else None}
         if choice.fabric == "mininet":
             from topologies.running.first_dilation import budget_for
 
@@ -109,7 +109,8 @@ def run(
                     run_experiment(uncontrolled, choice, partial / Run.BASELINE, say, pauses, **fields)
             if report:
                 shown = Run(partial).with_baseline()
-                write_page([run.folder for run in shown.runs], partial / "report.html", shown.names)
+                folders = [run.folder for run in shown.runs]
+                write_page(folders, partial / "report.html", shown.names, excerpts=fields["excerpts"])
         result = Run(folder)
         diagnostics.report(result.diagnostics)
     return result

@@ -38,6 +38,7 @@ from topologies.reporting.html.store import store_section
 from topologies.reporting.html.sweep import sweep_charts, sweep_table
 from topologies.reporting.html.templates import render_page
 from topologies.reporting.html.verification import verification
+from topologies.reporting.playback.excerpts import Excerpts
 from topologies.reporting.playback.section import playback_section
 from topologies.reporting.program_tables import plain_facts
 from topologies.reporting.robustness import robustness_of
@@ -65,16 +66,18 @@ def render(
     warnings: Sequence[Diagnostic],
     folder: Path = Path(),
     figure: str | None = None,
+    excerpts: Excerpts | None = None,
 ) -> str:
     """Render the report on one or more runs as HTML, for a file in `folder`."""
+    excerpts = {} if excerpts is None else excerpts
     everything = [run.summary for run in shown]
     palette = Palette(architectures(everything))
     rows = [run.row for run in shown]
     with rare_collections():  # importing matplotlib and drawing create many long-lived objects
         sweep = sweep_charts(Sweep(rows, figure)) if swept_keys(rows) else None
-        playback = playback_section(shown)
+        playback = playback_section(shown, excerpts)
         programs = programs_section(shown)
-        lanes = _time_lines(shown)
+        lanes = _time_lines(shown, excerpts)
         if are_plain(rows):
             template = "plain"
             validities = _runs_by_validity([(run.manifest, run.summary) for run in shown])
@@ -117,17 +120,18 @@ def render(
     return labels_of(shown).in_html(page)
 
 
-def _time_lines(shown: Sequence[ShownRun]) -> Values:
+def _time_lines(shown: Sequence[ShownRun], excerpts: Excerpts) -> Values:
     """A time line comes first if the answer is about its subject, and otherwise in that subject's section."""
     summaries = [run.summary for run in shown]
-    store = [(chart.title, chart.svgs(f"store{n}")) for n, chart in enumerate(store_charts(shown))]
+    charts = store_charts(shown, excerpts=excerpts)
+    store = [(chart.title, chart.svgs(f"store{n}")) for n, chart in enumerate(charts)]
     changed = any(run.changes for run in summaries)
     network_was_hit = any(run.row.facts.network_was_hit for run in shown)
     is_first = (changed and not network_was_hit) or is_about_storage(summaries)
     if store and not is_first:
         is_first = without_sensors.applies(summaries) or opens_with_storage([run.row for run in shown])
     jobs: dict[str, list[tuple[str, dict[str, str]]]] = {}
-    for n, (name, chart) in enumerate(job_charts(shown)):
+    for n, (name, chart) in enumerate(job_charts(shown, excerpts=excerpts)):
         jobs.setdefault(name, []).append((chart.title, chart.svgs(f"job-lanes{n}")))
     costs = [cost for run in summaries for cost in run.fault_costs]
     job_is_first = any(cost.repeated_tasks for cost in costs) and not any(cost.missed for cost in costs)

@@ -19,23 +19,19 @@ from topologies.formats import exact_seconds, run_time
 from topologies.manifest import Manifest
 from topologies.metrics.failures.outage_names import name_outages
 from topologies.metrics.failures.outages import Outage
-from topologies.metrics.ledger.analysis import DeliveryAnalysis
 from topologies.metrics.ledger.outage_index import CUTTING_FAULTS
-from topologies.metrics.records.trace_data import TraceData
 from topologies.reporting.charts.device_ways import device_ways, drawn_links, hit_by
 from topologies.reporting.playback import strip
 from topologies.reporting.playback.axis import Axis
-from topologies.reporting.playback.backlog import Backlog
+from topologies.reporting.playback.excerpts import TRACE_BYTES_MAX, Excerpts, excerpt_of
+from topologies.reporting.playback.frames import MAPPED_DEVICES_MAX, Frames, Sampling
 from topologies.reporting.playback.model import LEVELS, Device, Fault, Pane, Playback
 from topologies.reporting.playback.opening import opening_frames
-from topologies.reporting.playback.traffic import Traffic, window_edges_s
 from topologies.reporting.shown_runs import ShownRun, labels_of
 from underlay.faults.verb import Pair
 from underlay.wording import abridged_list, size
 
 PANES_MAX = 6
-MAPPED_DEVICES_MAX = 200
-TRACE_BYTES_MAX = 200_000_000
 _FAULTS_LISTED = 4
 _FULL_WIDTH_QUANTILE = 0.97
 _FAULT_WORDS = {"crash": "down", "pause": "paused", "slow-device": "slow", "process-ended": "stopped"}
@@ -69,7 +65,7 @@ class Section(NamedTuple):
         return strip.strip_of(self.data, self.axis)
 
 
-def playback_section(shown: Sequence[ShownRun]) -> Section | None:
+def playback_section(shown: Sequence[ShownRun], excerpts: Excerpts | None = None) -> Section | None:
     """None if no run has readings."""
     measured = [run for run in shown if run.summary.ledger.fates.scheduled]
     if not measured:
@@ -78,11 +74,15 @@ def playback_section(shown: Sequence[ShownRun]) -> Section | None:
     if sum((run.folder / "trace.jsonl").stat().st_size for run in runs) > TRACE_BYTES_MAX:
         return Section([f"There is no playback, because the traces have over {size(TRACE_BYTES_MAX)}."])
     manifest = runs[0].manifest
-    outages = (outage for run in runs for outage in run.summary.outages)
-    axis = Axis(manifest.duration_s, ((each.start_s, each.until(manifest.duration_s)) for each in outages))
-    data = _playback(runs, axis)
-    if data is None:
-        return Section(["There is no playback, because a trace is incomplete."])
+    sampling = Sampling(manifest, (outage for run in runs for outage in run.summary.outages))
+    excerpts = {} if excerpts is None else excerpts
+    sampled = []
+    for run in runs:
+        frames = excerpt_of(run.folder, excerpts, sampling).frames
+        if frames is None:
+            return Section(["There is no playback, because a trace is incomplete."])
+        sampled.append(frames)
+    data = _playback(runs, sampled, sampling)
     notes += _fault_list(runs[0])
     window = f"{run_time(manifest.warmup_s, 0)} to {run_time(manifest.stop_s, 0)}"
     notes.append(
@@ -94,7 +94,7 @@ def playback_section(shown: Sequence[ShownRun]) -> Section | None:
         not pane.flows and _sent_readings(run, pane) for run, pane in zip(runs, data.panes, strict=True)
     ):
         notes.append("Traffic is not drawn where the run could not tell which packets carry readings.")
-    return Section(notes, data, axis)
+    return Section(notes, data, sampling.axis)
 
 
 def _sent_readings(run: ShownRun, pane: Pane) -> bool:
@@ -149,26 +149,14 @@ def _chosen(shown: Sequence[ShownRun]) -> tuple[list[ShownRun], list[str]]:
     return runs[:PANES_MAX], notes
 
 
-def _playback(runs: Sequence[ShownRun], axis: Axis) -> Playback | None:
-    manifest = runs[0].manifest
-    devices = [Device(**device) for device in device_ways(manifest, with_storage=False)]
-    if len(devices) > MAPPED_DEVICES_MAX:
-        devices = []
+def _playback(runs: Sequence[ShownRun], sampled: Sequence[Frames], sampling: Sampling) -> Playback:
+    manifest, axis = runs[0].manifest, sampling.axis
+    ways = device_ways(manifest, with_storage=False) if sampling.has_map else []
+    devices = [Device(**device) for device in ways]
     moving = {device.name for device in devices if len(device.way) > 1}
     links = drawn_links(manifest.links, manifest.devices, {each.name for each in devices}, moving)
-    period_s = max((min(periods_s) for periods_s in manifest.periods_s.values() if periods_s), default=0.0)
-    # Traffic is drawn between the present positions, so its window must be short if devices move.
-    edges_s = np.array(window_edges_s(axis, 0.0 if moving else period_s))
-    panes, backlogs, rates = [], [], []
-    for run in runs:
-        traffic = Traffic()
-        trace = TraceData.of(run.folder, traffic)
-        if not trace.complete:
-            return None
-        backlog = Backlog(DeliveryAnalysis(trace), axis)
-        panes.append(_pane(run, trace, backlog, axis, links, has_map=bool(devices)))
-        backlogs.append(backlog)
-        rates.append(traffic.rates(trace, edges_s) if devices else {})
+    panes = [_pane(run, frames.pane, axis, links) for run, frames in zip(runs, sampled, strict=True)]
+    rates = [frames.rates for frames in sampled]
     every_rate = np.concatenate([[0.0], *(series for by_hop in rates for series in by_hop.values())])
     full_rate = np.quantile(every_rate[every_rate > 0], _FULL_WIDTH_QUANTILE) if every_rate.any() else 1.0
     for pane, by_hop in zip(panes, rates, strict=True):
@@ -176,7 +164,7 @@ def _playback(runs: Sequence[ShownRun], axis: Axis) -> Playback | None:
             levels = np.ceil(LEVELS * np.sqrt(np.clip(series.round(9) / full_rate, 0, 1)))
             pane.flows.append((sender, addressee, levels.astype(int).tolist()))
     digits = 1 if np.diff(axis.times_s).min() < 1 else 0
-    opening, lead_in = opening_frames(backlogs, axis)
+    opening, lead_in = opening_frames(sampled, axis)
     return Playback(
         devices=devices,
         links=links,
@@ -185,46 +173,23 @@ def _playback(runs: Sequence[ShownRun], axis: Axis) -> Playback | None:
         pile_max=max(int(np.sum(pile, axis=0).max()) for pane in panes for pile in pane.all_piles()),
         times_s=axis.times_s.tolist(),
         clock=[run_time(t_s, digits) for t_s in axis.times_s.tolist()],
-        windows=np.searchsorted(edges_s[1:-1], axis.times_s, side="right").tolist(),
+        windows=np.searchsorted(sampling.edges_s[1:-1], axis.times_s, side="right").tolist(),
         opening=opening,
         lead_in=lead_in,
         panes=panes,
     )
 
 
-def _pane(
-    run: ShownRun, trace: TraceData, backlog: Backlog, axis: Axis, links: Sequence[Pair], *, has_map: bool
-) -> Pane:
+def _pane(run: ShownRun, sampled: Pane, axis: Axis, links: Sequence[Pair]) -> Pane:
     labelled = labels_of([run]).in_text
-    piles = backlog.piles()
-    asleep = {}
-    for name in trace.schedule.sleepers if has_map else ():
-        connections = trace.sleep.connections.get(name, [])
-        awake = axis.count([each.woke_s for each in connections], [each.slept_s for each in connections])
-        asleep[name] = (awake == 0).astype(int).tolist()
-    return Pane(
+    return msgspec.structs.replace(
+        sampled,
         name=run.row.name if run.row.settings else run.name,
-        marks=_marks(trace),
-        faults=list(_faults(trace.manifest, run.summary.outages, links)),
+        faults=list(_faults(run.manifest, run.summary.outages, links)),
         notes=[labelled(_in_force(run.summary.outages, t_s)) for t_s in axis.times_s.tolist()],
-        on_time=backlog.on_time.tolist(),
-        decided=backlog.decided.tolist(),
-        why=[labelled(sentence) for sentence in backlog.sentences()],
-        piles=piles if has_map else {"": np.sum(list(piles.values()), axis=0).tolist()},
-        unstored={trace.manifest.sink: backlog.unstored()},
-        asleep=asleep,
+        why=[labelled(sentence) for sentence in sampled.why],
+        flows=[],  # a list of its own, because an excerpt can serve several pages
     )
-
-
-def _marks(trace: TraceData) -> dict[str, str]:
-    schedule, manifest = trace.schedule, trace.manifest
-    if schedule.architecture == "star":
-        return dict.fromkeys(schedule.star_brokers(manifest), "broker")
-    if schedule.architecture == "caching":
-        return {
-            each.name: "cache" for each in manifest.devices if each.role in ("hub", "relay") and each.forwards
-        }
-    return {worker: "worker" for worker, _ in schedule.work_routes.values()}
 
 
 def _in_force(outages: Iterable[Outage], t_s: float) -> str:
