@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Iterable, Sequence
 from math import inf
+from typing import TypeVar
 
 from topologies.formats import rounded_down_s, run_span, run_time
 from topologies.metrics.failures.outages import Outage
 from topologies.metrics.impact.effects import OutageEffect
 from topologies.metrics.storage.tier import TierEffect
 from topologies.metrics.summary import Summary
+
+_Effect = TypeVar("_Effect", OutageEffect, TierEffect)
 
 
 def counted(summaries: Sequence[Summary]) -> list[Summary]:
@@ -56,12 +60,20 @@ def shared_faults(summaries: Sequence[Summary]) -> list[Outage]:
 
 def effect_of(summary: Summary, outage: Outage) -> OutageEffect:
     """Look up the effect of a shared outage in one run."""
-    return next(effect for effect in summary.effects if _identity(effect.outage) == _identity(outage))
+    return _effect_among(summary.effects, outage)
 
 
 def tier_effect_of(summary: Summary, outage: Outage) -> TierEffect:
     """Look up the effect of a shared storage outage in one run."""
-    return next(effect for effect in summary.tier.effects if _identity(effect.outage) == _identity(outage))
+    return _effect_among(summary.tier.effects, outage)
+
+
+def _effect_among(effects: Sequence[_Effect], outage: Outage) -> _Effect:
+    """`effects` are in the order in which their outages began."""
+    index = bisect_left(effects, round(outage.start_s), key=lambda effect: round(effect.outage.start_s))
+    while _identity(effects[index].outage) != _identity(outage):
+        index += 1
+    return effects[index]
 
 
 def tier_kinds(summaries: Iterable[Summary]) -> list[str]:

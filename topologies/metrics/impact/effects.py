@@ -16,11 +16,12 @@ each pair, and which outage is to blame.
 
 from __future__ import annotations
 
+from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Callable, Hashable, Iterator, Sequence
-from itertools import takewhile
+from itertools import accumulate
 from math import ceil, inf
-from typing import Literal, NamedTuple
+from typing import TYPE_CHECKING, Literal, NamedTuple
 
 import msgspec
 import numpy as np
@@ -33,12 +34,16 @@ from topologies.metrics.ledger.totals import Fates
 from topologies.metrics.timeliness.age import AgeWindows
 from topologies.metrics.timeliness.delivery import Pairs
 
+if TYPE_CHECKING:
+    from numpy.typing import NDArray
+
 WINDOW_S = 5.0
 LONG_RUN_S = 600.0
 RECOVERED_SHARE = 0.95
 RECOVERED_WINDOWS = 3
 SERIES_WINDOWS_MAX = 240
 _SERIES_WINDOW_PAIRS = 10
+_FIRST_WINDOWS = 256
 
 
 class Window(msgspec.Struct, frozen=True):
@@ -114,9 +119,10 @@ def effects(
 
     `fates` looks up a period in the ledger, and `misses` are its misses in order of time.
     """
-    recoveries = _Recoveries(found, pairs, misses, warmup_s, stop_s)
+    timeline = _Timeline(found)
+    recoveries = _Recoveries(timeline, pairs, misses, warmup_s, stop_s)
     return tuple(
-        _effect(outage, found, pairs, ages, warmup_s, stop_s, fates, recoveries)
+        _effect(outage, timeline, pairs, ages, warmup_s, stop_s, fates, recoveries)
         for outage in found
         if warmup_s <= outage.start_s < stop_s
     )
@@ -156,21 +162,46 @@ def recovery(pairs: Pairs, failed_s: float, baseline: float | None, end_s: float
     """
     if not baseline:
         return Recovery("cannot tell", None)
-    streak_starts_s: list[float] = []  # of the latest consecutive good windows
-    has_fallen = False
-    for window in _judged_windows(pairs, failed_s, end_s, baseline):
-        if window.is_good:
-            streak_starts_s.append(window.start_s)
-        else:
-            streak_starts_s.clear()
-            has_fallen = True
-        if len(streak_starts_s) == RECOVERED_WINDOWS:
-            after_s = round(streak_starts_s[0] - failed_s, 6) if has_fallen else 0.0
-            return Recovery("back", after_s)
+    # Most recoveries show in the first windows, so those are tried before the rest of a long run.
+    for count_max in (_FIRST_WINDOWS, inf):
+        starts_s, is_good = _judged_windows(pairs, failed_s, end_s, baseline, count_max)
+        good_before = np.append(0, is_good.cumsum())
+        streaks = np.flatnonzero(
+            good_before[RECOVERED_WINDOWS:] - good_before[:-RECOVERED_WINDOWS] == RECOVERED_WINDOWS
+        )
+        if len(streaks):
+            has_fallen = streaks[0] > 0
+            return Recovery("back", round(float(starts_s[streaks[0]]) - failed_s, 6) if has_fallen else 0.0)
     had_time_to_recover = end_s - failed_s >= RECOVERED_WINDOWS * _window_s(pairs)
-    if had_time_to_recover and not streak_starts_s:
+    if had_time_to_recover and not is_good[-1:].any():
         return Recovery("not back", None)
     return Recovery("cannot tell", None)
+
+
+class _Timeline:
+    """Looks up outages by time, so that no outage has to go through all others."""
+
+    def __init__(self, outages: Sequence[Outage]) -> None:
+        self._outages = sorted(outages, key=lambda outage: outage.start_s)
+        self.starts_s = [outage.start_s for outage in self._outages]
+        self._ends_s = sorted(outage.end_s for outage in outages if outage.end_s is not None)
+        self._latest_ends_s = list(accumulate((outage.until(inf) for outage in self._outages), max))
+
+    def is_in_force(self, t_s: float, begun_before_s: float) -> bool:
+        begun = bisect_left(self.starts_s, begun_before_s)
+        return begun > 0 and t_s < self._latest_ends_s[begun - 1]
+
+    def last_end_s(self, until_s: float) -> float:
+        ended = bisect_right(self._ends_s, until_s)
+        return self._ends_s[ended - 1] if ended else -inf
+
+    def next_start_s(self, from_s: float) -> float:
+        begun = bisect_left(self.starts_s, from_s)
+        return self.starts_s[begun] if begun < len(self.starts_s) else inf
+
+    def beginning_between(self, after_s: float, before_s: float) -> Iterator[Outage]:
+        for index in range(bisect_right(self.starts_s, after_s), bisect_left(self.starts_s, before_s)):
+            yield self._outages[index]
 
 
 class _Recoveries:
@@ -178,7 +209,7 @@ class _Recoveries:
 
     def __init__(
         self,
-        outages: Sequence[Outage],
+        outages: _Timeline,
         pairs: Pairs,
         misses: Sequence[BlamedMiss],
         warmup_s: float,
@@ -189,7 +220,7 @@ class _Recoveries:
         self._warmup_s = warmup_s
         self._stop_s = stop_s
         self._own: defaultdict[Hashable, list[Miss]] = defaultdict(list)
-        self._blamed_starts_s: set[float] = set()
+        blamed_starts_s: set[float] = set()
         self._latest_fault_s: dict[tuple[str, str, float], float] = {}
         """By a miss's source, subscriber and time: when the last of its outages began."""
         for blamed_miss in misses:
@@ -197,10 +228,11 @@ class _Recoveries:
             if miss.fate == "never_made" or not blamed:
                 continue
             starts_s = [outage.start_s for outage in blamed]
-            self._blamed_starts_s.update(starts_s)
+            blamed_starts_s.update(starts_s)
             self._latest_fault_s[miss.source, miss.receiver, miss.due_s] = max(starts_s)
             for outage in blamed:
                 self._own[_identity(outage)].append(miss)
+        self._blamed_starts_s = sorted(blamed_starts_s)
 
     def of(self, outage: Outage, before: Window) -> Recovery:
         pairs = self._pairs
@@ -235,8 +267,10 @@ class _Recoveries:
     def _is_foreign_dip(self, outage: Outage) -> bool:
         """Whether the ledger blames an earlier outage, and none that began together with this one."""
         starts_s = self._blamed_starts_s
-        is_shared = any(abs(start_s - outage.start_s) <= SIMULTANEOUS_S for start_s in starts_s)
-        return not is_shared and any(start_s < outage.start_s for start_s in starts_s)
+        earlier = bisect_left(starts_s, outage.start_s)
+        nearest_s = starts_s[max(0, earlier - 1) : earlier + 1]
+        is_shared = any(abs(start_s - outage.start_s) <= SIMULTANEOUS_S for start_s in nearest_s)
+        return not is_shared and earlier > 0
 
     def _has_resumed(self, outage: Outage, own: Sequence[Miss]) -> bool:
         """Whether each flow that an outage hit was on time again after the repair, before a later one hit it.
@@ -287,19 +321,19 @@ def _window_s(pairs: Pairs) -> float:
     return max(WINDOW_S, float(round(span_s * pairs.source_count / len(pairs.made))))
 
 
-def _was_already_low(outage: Outage, outages: Sequence[Outage], pairs: Pairs, baseline: float | None) -> bool:
+def _was_already_low(outage: Outage, outages: _Timeline, pairs: Pairs, baseline: float | None) -> bool:
     """Whether an earlier outage was still active and had lowered delivery, which hides this one's dip."""
     start_s = outage.start_s
-    if not any(other.start_s < start_s - SIMULTANEOUS_S and start_s < other.until(inf) for other in outages):
+    if not outages.is_in_force(start_s, begun_before_s=start_s - SIMULTANEOUS_S):
         return False
     if not baseline:
         return True
     just_before = _judged_windows(pairs, start_s - _window_s(pairs), start_s, baseline)
-    return not all(is_good for _, is_good in just_before)
+    return not just_before.is_good.all()
 
 
 def _own_recovery(
-    outage: Outage, outages: Sequence[Outage], pairs: Pairs, baseline: float | None, stop_s: float
+    outage: Outage, outages: _Timeline, pairs: Pairs, baseline: float | None, stop_s: float
 ) -> Recovery:
     """Judge the recovery from one outage in whole windows, without the dips of later failures."""
     start_s = outage.start_s
@@ -315,58 +349,62 @@ def _own_recovery(
         return overall
 
     # A later failure interferes, so judge only the windows before it.
-    windows = list(_judged_windows(pairs, start_s, next_s, baseline))
-    good_tail = list(takewhile(lambda window: window.is_good, reversed(windows)))
-    if good_tail and len(good_tail) == len(windows):
+    starts_s, is_good = _judged_windows(pairs, start_s, next_s, baseline)
+    last_bad = np.flatnonzero(~is_good).max(initial=-1)
+    good_tail_s = starts_s[last_bad + 1 :].tolist()
+    if good_tail_s and is_good.all():
         # Delivery never fell. That is conclusive only if the outage has ended, because the misses of a dead
         # source appear only after its repair.
         if outage.until(inf) <= next_s - SIMULTANEOUS_S:
             return Recovery("back", 0.0)
-    elif good_tail and outage.until(inf) <= next_s + SIMULTANEOUS_S:
-        good_since_s = good_tail[-1].start_s
-        return Recovery("back", round(good_since_s - start_s, 6))
+    elif good_tail_s and outage.until(inf) <= next_s + SIMULTANEOUS_S:
+        return Recovery("back", round(good_tail_s[0] - start_s, 6))
     if overall.state == recovery(pairs, start_s, baseline, next_s).state == "not back":
         return overall
     return unknown
 
 
 def _next_interference_s(
-    outage: Outage, outages: Sequence[Outage], pairs: Pairs, baseline: float, stop_s: float
+    outage: Outage, outages: _Timeline, pairs: Pairs, baseline: float, stop_s: float
 ) -> float:
     """When the next failure begins that could distort this outage's recovery; inf if there is none.
 
     If this outage has already lowered delivery by itself, failures that end before it does are ignored.
     """
     start_s = outage.start_s
-    later = [other for other in outages if start_s + SIMULTANEOUS_S < other.start_s < stop_s]
-    if outage.end_s is not None and all(
-        other.start_s > start_s + _window_s(pairs) + SIMULTANEOUS_S for other in later
-    ):
-        first = _judged_windows(pairs, start_s, start_s + _window_s(pairs), baseline)
-        if not all(is_good for _, is_good in first):
-            later = [other for other in later if other.until(inf) >= outage.end_s]
-    return min((other.start_s for other in later), default=inf)
+    first_window_end_s = start_s + _window_s(pairs)
+    for other in outages.beginning_between(start_s + SIMULTANEOUS_S, stop_s):
+        is_ignored = (
+            outage.end_s is not None
+            and other.until(inf) < outage.end_s
+            and other.start_s > first_window_end_s + SIMULTANEOUS_S
+            and not _judged_windows(pairs, start_s, first_window_end_s, baseline).is_good.all()
+        )
+        if not is_ignored:
+            return other.start_s
+    return inf
 
 
-class _JudgedWindow(NamedTuple):
-    start_s: float
-    is_good: bool
-    """Whether its on-time delivery is near the baseline."""
+class _JudgedWindows(NamedTuple):
+    starts_s: NDArray[np.float64]
+    is_good: NDArray[np.bool_]
+    """Whether a window's on-time delivery is near the baseline."""
 
 
-def _judged_windows(pairs: Pairs, start_s: float, end_s: float, baseline: float) -> Iterator[_JudgedWindow]:
+def _judged_windows(
+    pairs: Pairs, start_s: float, end_s: float, baseline: float, count_max: float = inf
+) -> _JudgedWindows:
     """Compare each window that holds observations with the baseline."""
     window_s = _window_s(pairs)
-    for t_s in _starts(start_s, end_s, window_s):
-        window = pairs.between(t_s, min(t_s + window_s, end_s))
-        if window.expected:
-            ratio = np.count_nonzero(window.on_time) / window.expected
-            yield _JudgedWindow(t_s, is_good=bool(ratio >= RECOVERED_SHARE * baseline))
+    starts_s = start_s + np.arange(min(count_max, _step_count(start_s, end_s, window_s))) * window_s
+    expected, on_time = pairs.counts(starts_s, np.minimum(starts_s + window_s, end_s))
+    held = expected > 0
+    return _JudgedWindows(starts_s[held], on_time[held] / expected[held] >= RECOVERED_SHARE * baseline)
 
 
 def _effect(
     outage: Outage,
-    outages: Sequence[Outage],
+    outages: _Timeline,
     pairs: Pairs,
     ages: AgeWindows,
     warmup_s: float,
@@ -377,9 +415,7 @@ def _effect(
     start_s = outage.start_s
     end_s = outage.until(stop_s)
     fates = fates_between(start_s, end_s)
-    ends_before = [other.end_s for other in outages if other.end_s is not None and other.end_s <= start_s]
-    starts_after = [other.start_s for other in outages if end_s <= other.start_s < stop_s]
-    before = _window(pairs, ages, max([warmup_s, *ends_before]), start_s)
+    before = _window(pairs, ages, max(warmup_s, outages.last_end_s(start_s)), start_s)
     during = pairs.between(start_s, end_s)
     restored_s = outage.until(inf)
     arrived = np.isfinite(during.arrived_s)
@@ -388,7 +424,7 @@ def _effect(
         outage=outage,
         before=before,
         during=_window(pairs, ages, start_s, end_s),
-        after=_window(pairs, ages, end_s, min([stop_s, *starts_after])),
+        after=_window(pairs, ages, end_s, min(stop_s, outages.next_start_s(end_s))),
         through=int(np.count_nonzero(arrived & ~afterwards)),
         recovered=int(np.count_nonzero(afterwards)),
         recovered_late=int(np.count_nonzero(afterwards & ~during.on_time)),
@@ -399,15 +435,15 @@ def _effect(
     )
 
 
-def _baseline(before: Window, outages: Sequence[Outage], pairs: Pairs, warmup_s: float) -> float | None:
+def _baseline(before: Window, outages: _Timeline, pairs: Pairs, warmup_s: float) -> float | None:
     """The normal on-time ratio, against which the recovery from an outage is measured.
 
     Usually this is the ratio in `before`. But if an earlier outage's aftermath lowered that ratio, a new dip
     would look normal. The ratio before the first outage is then used, or None if delivery was still low in
     the last window.
     """
-    first_s = min(other.start_s for other in outages)
-    is_another_in_force = any(other.start_s < before.start_s < other.until(inf) for other in outages)
+    first_s = outages.starts_s[0]
+    is_another_in_force = outages.is_in_force(before.start_s, begun_before_s=before.start_s)
     if warmup_s < first_s < before.start_s:
         undisturbed = _ratio(pairs.between(warmup_s, first_s))
     else:
@@ -444,5 +480,8 @@ def _window(pairs: Pairs, ages: AgeWindows, start_s: float, end_s: float) -> Win
 
 
 def _starts(start_s: float, end_s: float, step_s: float) -> Iterator[float]:
-    n = max(0, int(np.ceil(round((end_s - start_s) / step_s, 9))))
-    return (start_s + i * step_s for i in range(n))
+    return (start_s + i * step_s for i in range(_step_count(start_s, end_s, step_s)))
+
+
+def _step_count(start_s: float, end_s: float, step_s: float) -> int:
+    return max(0, int(np.ceil(round((end_s - start_s) / step_s, 9))))

@@ -122,6 +122,20 @@ class Pairs:
             self.made[rows], self.subscribers, self.made_s[rows], self.arrived_s[rows], self.deadline_s
         )
 
+    def counts(
+        self, starts_s: NDArray[np.float64], ends_s: NDArray[np.float64]
+    ) -> tuple[NDArray[np.int64], NDArray[np.int64]]:
+        """For each of several periods as in `between`: the number of pairs, and of those on time."""
+        first = np.searchsorted(self.made_s, starts_s)
+        last = np.searchsorted(self.made_s, np.maximum(starts_s, ends_s))
+        expected, on_time = self._counts_before[:, last] - self._counts_before[:, first]
+        return expected, on_time
+
+    @cached_property
+    def _counts_before(self) -> NDArray[np.int64]:
+        by_row = np.array([~np.isnan(self.arrived_s), self.on_time]).sum(axis=2, dtype=np.int64)
+        return np.pad(by_row.cumsum(axis=1), ((0, 0), (1, 0)))
+
     def by_kind(self) -> dict[str, Pairs]:
         """Split the observations by their kind, in alphabetical order."""
         kinds = np.array([observation.kind for observation in self.made], dtype=object)

@@ -5,13 +5,15 @@ A table's row maps the heading of each column to its cell, so a column is added 
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from math import inf
 from typing import NamedTuple
 
 from topologies.formats import age, percent, seconds
 from topologies.metrics.failures.outage_names import describe_outage
-from topologies.metrics.failures.outages import overlapping
+from topologies.metrics.failures.outages import Outage, overlapping
 from topologies.metrics.impact.effects import OutageEffect
 from topologies.metrics.network.caching import OUTCOMES
 from topologies.metrics.records.access import DeviceAccess
@@ -40,11 +42,16 @@ def failures(summaries: Sequence[Summary]) -> list[tuple[str, str, dict[str, Cel
     """Return the title, the note and each architecture's row, for each shared outage."""
     tables = []
     shared = shared_outages(summaries)
-    for outage in shared:
+    in_force: list[Outage] = []
+    for index, outage in enumerate(shared):
+        # The outages are in order of time, so only those in force at its start or begun during it overlap it.
+        in_force = [other for other in in_force if other.until(inf) > outage.start_s] + [outage]
+        begun = bisect_left(shared, outage.until(inf), key=lambda other: other.start_s)
+        nearby = [*in_force, *shared[index + 1 : begun]]
         notes: list[str] = []
         if outage.subject not in describe_outage(outage):
             notes.append(f"Groups: {outage.subject}.")
-        others = [f"{describe_outage(other)} ({span(other)})" for other in overlapping(outage, shared)]
+        others = [f"{describe_outage(other)} ({span(other)})" for other in overlapping(outage, nearby)]
         if others:
             notes.append(f"These figures include other failures: {abridged_list(others, 3)}.")
         rows = {

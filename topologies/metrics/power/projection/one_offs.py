@@ -6,10 +6,11 @@ A one-off is a fault or transfer that will not recur, so its cost must not be ex
 
 from __future__ import annotations
 
-from bisect import bisect_left
-from collections.abc import Container, Iterator
-from itertools import pairwise
+from bisect import bisect_left, bisect_right
+from collections.abc import Container, Iterator, Sequence
+from functools import cached_property
 from math import ceil, inf
+from operator import itemgetter
 
 from topologies.metrics.impact.survivors import routed_birdhouses
 from topologies.metrics.power.projection.steady_state import Span
@@ -35,23 +36,56 @@ class OneOffs:
         """Like `changed_s`, but including permanent faults that are not one-offs, such as empty batteries."""
         self.departed = _departed(trace)
         """The birdhouses that have permanently lost their route because devices moved."""
-        ending = union((start_s, stop_s) for start_s, stop_s in spans if stop_s < inf)
-        self._ending = [(start_s, stop_s, _caught_up_s(trace, stop_s)) for start_s, stop_s in ending]
+        self._ending = union((start_s, stop_s) for start_s, stop_s in spans if stop_s < inf)
 
     def spans(self, device: str) -> list[Span]:
         """The period of each fault or transfer that ends, including the catch-up after it."""
         meter = self._trace.energy.meters[device]
+        awake = list(meter.awake.spans())
         spans = []
-        for start_s, stop_s, caught_up_s in self._ending:
+        for start_s, stop_s in self._ending:
             if meter.power.sleeps:
-                sent_s = caught_up_s.get(device, stop_s)
                 # A sleeper is disturbed until the end of the connection in which it caught up.
-                done_s = _next_sleep_s(meter, sent_s, _end_s(self._trace))
+                done_s = _next_sleep_s(awake, self._caught_up_s(device, stop_s), _end_s(self._trace))
             else:  # it may carry the backlog of any source
-                done_s = max(caught_up_s.values(), default=stop_s)
+                done_s = self._all_caught_up_s[stop_s]
             from_s, until_s = self._recorded(start_s, done_s + meter.tail_s)
-            spans.append((_quiet_before_s(meter, from_s), until_s))
+            spans.append((_quiet_before_s(awake, from_s), until_s))
         return union(spans)
+
+    def _caught_up_s(self, source: str, stop_s: float) -> float:
+        """When a source had caught up after a disturbance that ended at `stop_s`.
+
+        That is when its backlog had arrived, and also the observations that queued behind the backlog.
+        """
+        progress = self._progress.get(source, [])
+        caught_up_s = stop_s
+        for _ in ("backlog", "behind it"):
+            made = bisect_right(progress, caught_up_s, key=itemgetter(0))
+            if made:
+                _, arrived_s = progress[made - 1]
+                caught_up_s = max(caught_up_s, arrived_s)
+        return caught_up_s
+
+    @cached_property
+    def _all_caught_up_s(self) -> dict[float, float]:
+        """By the end of a disturbance, when the last source had caught up."""
+        return {
+            stop_s: max((self._caught_up_s(source, stop_s) for source in self._progress), default=stop_s)
+            for _, stop_s in self._ending
+        }
+
+    @cached_property
+    def _progress(self) -> dict[str, list[tuple[float, float]]]:
+        """By source: the time of each observation, and the last arrival of it or of an earlier one."""
+        trace, end_s = self._trace, _end_s(self._trace)
+        progress: dict[str, list[tuple[float, float]]] = {}
+        latest_s: dict[str, float] = {}
+        for id_, (t_s, source, *_rest) in sorted(trace.made.items(), key=lambda item: item[1][0]):
+            arrivals_s = [at_s for at_s in trace.arrived.get(id_, {}).values() if at_s <= end_s]
+            latest_s[source] = max([latest_s.get(source, 0.0), *arrivals_s])
+            progress.setdefault(source, []).append((t_s, latest_s[source]))
+        return progress
 
     def _recorded(self, start_s: float, stop_s: float) -> Span:
         """Widen a span to the usage intervals over which its traffic is spread."""
@@ -69,13 +103,16 @@ class OneOffs:
 def last_connections(meter: DeviceMeter, window: Span) -> list[Span]:
     """A sleeper's last connection before each loss of power, which may have been cut short."""
     _, stop_s = window
-    return [(_quiet_before_s(meter, off_s), off_s) for _, off_s in meter.on.spans() if off_s < stop_s]
+    awake = list(meter.awake.spans())
+    return [(_quiet_before_s(awake, off_s), off_s) for _, off_s in meter.on.spans() if off_s < stop_s]
 
 
-def _next_sleep_s(meter: DeviceMeter, t_s: float, end_s: float) -> float:
+def _next_sleep_s(awake: Sequence[Span], t_s: float, end_s: float) -> float:
     """When the device next fell asleep, or `t_s` if no such connection had begun by `end_s`."""
-    for woke_s, slept_s in meter.awake.spans():
-        if slept_s >= t_s and woke_s <= end_s:
+    index = bisect_left(awake, t_s, key=itemgetter(1))
+    if index < len(awake):
+        woke_s, slept_s = awake[index]
+        if woke_s <= end_s:
             return slept_s
     return t_s
 
@@ -128,29 +165,13 @@ def _end_s(trace: TraceData) -> float:
     return trace.manifest.stop_s + trace.manifest.deadline_s
 
 
-def _caught_up_s(trace: TraceData, stop_s: float) -> dict[str, float]:
-    """Return the time at which each source had caught up after a disturbance that ended at `stop_s`.
-
-    That is when its backlog had arrived, and also the observations that queued behind the backlog.
-    """
-    end_s = _end_s(trace)
-    caught_up_s: dict[str, float] = {}
-    for _ in ("backlog", "behind it"):
-        before_s = dict(caught_up_s)
-        for id_, (t_s, source, *_rest) in trace.made.items():
-            if t_s <= before_s.get(source, stop_s):
-                arrivals_s = [at_s for at_s in trace.arrived.get(id_, {}).values() if at_s <= end_s]
-                caught_up_s[source] = max([caught_up_s.get(source, stop_s), *arrivals_s])
-    return caught_up_s
-
-
-def _quiet_before_s(meter: DeviceMeter, t_s: float) -> float:
+def _quiet_before_s(awake: Sequence[Span], t_s: float) -> float:
     """Return the middle of the last complete sleep before `t_s`, or `t_s` if there is none.
 
     A cycle that ends there does not split the usage records of a connection.
     """
-    middles_s: list[float] = []
-    for (_, slept_s), (woke_s, _) in pairwise(meter.awake.spans()):
-        if woke_s <= t_s:
-            middles_s.append((slept_s + woke_s) / 2)
-    return max(middles_s, default=t_s)
+    begun = bisect_right(awake, t_s, key=itemgetter(0))
+    if begun < 2:
+        return t_s
+    (_, slept_s), (woke_s, _) = awake[begun - 2 : begun]
+    return (slept_s + woke_s) / 2
