@@ -281,6 +281,7 @@ def test_it_says_which_of_many_runs_it_shows(tmp_path):
 
 def test_beyond_its_limits_it_shows_less_and_says_so(greenhouse, monkeypatch):
     monkeypatch.setattr(playback, "MAPPED_DEVICES_MAX", 5)
+    monkeypatch.setattr("topologies.reporting.playback.frames.MAPPED_DEVICES_MAX", 5)
     section = section_of(greenhouse)
     assert (section.data.devices, section.notes[-1]) == ([], "Maps are drawn for up to 5 devices.")
     assert section.data.panes[0].piles[""][1][section.data.opening] > 50

@@ -163,19 +163,25 @@ def recovery(pairs: Pairs, failed_s: float, baseline: float | None, end_s: float
     if not baseline:
         return Recovery("cannot tell", None)
     # Most recoveries show in the first windows, so those are tried before the rest of a long run.
-    for count_max in (_FIRST_WINDOWS, inf):
-        starts_s, is_good = _judged_windows(pairs, failed_s, end_s, baseline, count_max)
-        good_before = np.append(0, is_good.cumsum())
-        streaks = np.flatnonzero(
-            good_before[RECOVERED_WINDOWS:] - good_before[:-RECOVERED_WINDOWS] == RECOVERED_WINDOWS
-        )
-        if len(streaks):
-            has_fallen = streaks[0] > 0
-            return Recovery("back", round(float(starts_s[streaks[0]]) - failed_s, 6) if has_fallen else 0.0)
+    starts_s, is_good = _judged_windows(pairs, failed_s, end_s, baseline, _FIRST_WINDOWS)
+    if _first_streak(is_good) is None:
+        starts_s, is_good = _judged_windows(pairs, failed_s, end_s, baseline)
+    streak = _first_streak(is_good)
+    if streak is not None:
+        has_fallen = streak > 0
+        return Recovery("back", round(float(starts_s[streak]) - failed_s, 6) if has_fallen else 0.0)
     had_time_to_recover = end_s - failed_s >= RECOVERED_WINDOWS * _window_s(pairs)
     if had_time_to_recover and not is_good[-1:].any():
         return Recovery("not back", None)
     return Recovery("cannot tell", None)
+
+
+def _first_streak(is_good: NDArray[np.bool_]) -> int | None:
+    """The index at which `RECOVERED_WINDOWS` consecutive good windows first begin."""
+    good_before = np.append(0, is_good.cumsum())
+    good_in_streak = good_before[RECOVERED_WINDOWS:] - good_before[:-RECOVERED_WINDOWS]
+    streaks = np.flatnonzero(good_in_streak == RECOVERED_WINDOWS)
+    return int(streaks[0]) if len(streaks) else None
 
 
 class _Timeline:
