@@ -146,11 +146,11 @@ class Streams:
         """For resuming TLS sessions. See `Handshake`."""
         listeners.by_address[address] = self
 
-    def send(self, peer: Address, message: Message, size_bytes: int, data: bool) -> None:
+    def send(
+        self, peer: Address, message: Message, size_bytes: int, data: bool, is_our_protocol: bool
+    ) -> None:
         """Send a message on the stream to `peer`, opening it if there is none."""
         stream = self._to.get(peer)
-        # Only the models of standard protocols, such as MQTT, have a `wire_size`.
-        is_our_protocol = message.wire_size() is None
         if stream is not None and message.opens_stream:
             stream.abandon()
             stream = None

@@ -32,8 +32,9 @@ _CACHED_SIZES_MAX = 4096
 
 Receive = Call
 Broadcast = tuple[Antenna, Audience[tuple[Hop, Receive]]]
-Measured = tuple[Message, int, bool, bool]
-"""A message, its size without transport headers, whether it has observations, whether it needs a stream."""
+Measured = tuple[Message, int, bool, bool, bool]
+"""A message, its size without transport headers, whether it has observations, whether it needs a stream, and
+whether it is of our own protocols. The others model standard ones, such as MQTT, and have a `wire_size`."""
 
 
 class Transports:
@@ -95,18 +96,21 @@ class Transports:
         return self._wrap(transport, source.address, peer)
 
     def measure(self, sender: Incarnation, message: Message) -> Measured:
-        """Measure a message. The result is cached, because one object is often sent many times."""
+        """Measure a message. If that takes encoding, the result is cached: one object is often sent again."""
         cache = self._measured
         key = id(message)  # set order: a key of a cache that holds the object; nothing is ordered by it
         measurement = cache.get(key)
         if measurement is None:
-            if len(cache) >= _CACHED_SIZES_MAX:
-                cache.clear()
             if message.transport == "local":
                 raise ValueError(f"{type(message).__name__} is local and cannot leave {sender.device}")
-            size_bytes = sender.node.protocol.size(message)
-            measurement = (message, size_bytes, message.carries_payload, message.transport == "stream")
-            cache[key] = measurement
+            streamed = message.transport == "stream"
+            size_bytes = message.wire_size()
+            if size_bytes is not None:
+                return message, size_bytes, message.carries_payload, streamed, False
+            if len(cache) >= _CACHED_SIZES_MAX:
+                cache.clear()
+            size_bytes = len(sender.node.protocol.encode(message))
+            measurement = cache[key] = (message, size_bytes, message.carries_payload, streamed, True)
         return measurement
 
     def _reject(self, device: str, sender: Address, message: Message) -> None:
@@ -213,11 +217,11 @@ class OneHopTransport:
         )
 
     def send(self, sender: Incarnation, message: Message) -> None:
-        _, size_bytes, data, streamed = self._transports.measure(sender, message)
+        _, size_bytes, data, streamed, is_ours = self._transports.measure(sender, message)
         sender.endpoint.count(message, size_bytes, 1, self._copies)
         size_bytes += sender.endpoint.padding_bytes
         if streamed:
-            sender.streams.send(self._peer, message, size_bytes, data)
+            sender.streams.send(self._peer, message, size_bytes, data, is_ours)
             return
         packet_bytes = size_bytes + UDP_IP_BYTES
         if packet_bytes > INTERFACE_MTU_BYTES or self._needs_slow_path or self._transports.faulty:
@@ -330,11 +334,11 @@ class RoutedTransport:
     _flow: Flow
 
     def send(self, sender: Incarnation, message: Message) -> None:
-        _, size_bytes, data, streamed = self._transports.measure(sender, message)
+        _, size_bytes, data, streamed, is_ours = self._transports.measure(sender, message)
         sender.endpoint.count(message, size_bytes, self._hops)
         size_bytes += sender.endpoint.padding_bytes
         if streamed:
-            sender.streams.send(self._peer, message, size_bytes, data)
+            sender.streams.send(self._peer, message, size_bytes, data, is_ours)
             return
         packet_bytes = size_bytes + UDP_IP_BYTES
         self._here.send_datagram(
