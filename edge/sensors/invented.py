@@ -152,6 +152,7 @@ def _curve(key: str, spacing: int, k: float) -> float:
     return before + (after - before) * share * share * (3 - 2 * share)
 
 
+@lru_cache(maxsize=8192)
 def _point(key: str, spacing: int, number: int) -> float:
     """Points are in the lowest and the highest third in turn, so that the values use most of their range."""
-    return (2 * (number % 2) + _draw(key, spacing, number)) / 3
+    return (2 * (number % 2) + draw(key, spacing, number)) / 3

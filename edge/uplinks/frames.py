@@ -14,7 +14,6 @@ from __future__ import annotations
 import sys
 from bisect import bisect_left
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
 from functools import cached_property, partial
 from itertools import pairwise
 from math import inf
@@ -189,7 +188,9 @@ def _encoded(payload: bytes) -> bytes:
 def _restored(value: bytes, example: bytes) -> bytes:
     """A number in the form and with the unit of the payload `example`."""
     number = numbers.decode(value)
-    if number is not None:
-        with suppress(ValueError, OverflowError):  # An altered number may be NaN or too large for the form.
-            return with_number(example, number)
-    return value
+    if number is None:
+        return value
+    try:
+        return with_number(example, number)
+    except (ValueError, OverflowError):  # An altered number may be NaN or too large for the form.
+        return value

@@ -13,7 +13,6 @@ because the audit and the jobs compare what arrived with what was observed.
 from __future__ import annotations
 
 import struct
-from contextlib import suppress
 from functools import lru_cache
 
 _SHORT = struct.Struct("!f")
@@ -25,11 +24,11 @@ NUMBER_BYTES = _SHORT.size
 
 
 def encode(number: float) -> bytes:
-    with suppress(OverflowError):
+    try:
         short = _SHORT.pack(number)
-        if decode(short) == number:
-            return short
-    return _LONG.pack(_LONG_MARK, number)
+    except OverflowError:
+        return _LONG.pack(_LONG_MARK, number)
+    return short if decode(short) == number else _LONG.pack(_LONG_MARK, number)
 
 
 def leading_bytes(data: bytes) -> int:
