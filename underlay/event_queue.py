@@ -48,10 +48,10 @@ class EventQueue:
             return min(next_s, self.imminent[0][0])
         return next_s
 
-    def next_s_except(self, sequence: int | None) -> float:
-        """Like `next_s`, but without the event that has this sequence number."""
-        earliest = (*self.heap[:3], *self.imminent[:3])  # A heap's second entry is a child of its first.
-        return min((entry[0] for entry in earliest if entry[1] != sequence), default=inf)
+    def drop_leading(self, is_void: Callable[[Entry], bool]) -> None:
+        """Remove the next events of `heap` for as long as they would do nothing."""
+        while self.heap and is_void(self.heap[0]):
+            heappop(self.heap)
 
     def at(self, t_s: float, call: Call, a: Any = None, b: Any = None, over: object = None) -> None:
         """Schedule `call(a, b)` at `t_s`, which must not be in the past."""

@@ -64,6 +64,7 @@ from edge.mqtt.packets import (
     UnsubscribePacket,
 )
 from edge.mqtt.watchdog import Watchdog
+from underlay.keepalive import KeepAlive
 from underlay.messages import Message
 from underlay.node import Address, Context, Node, Timer, address, device_of
 from underlay.tracing.holdings import record_drop
@@ -430,7 +431,9 @@ class Connection:
         if count_pings is None:
             return False
         ping, pong = PingreqPacket(self.number), PingrespPacket(self.number)
-        pings = count_pings(self._peer, ping, pong, self._keepalive_s, silence_timer(self._client_id))
+        silence_s = SILENCE_KEEPALIVES * self._keepalive_s
+        keepalive = KeepAlive(ping, pong, self._keepalive_s, silence_s, silence_timer(self._client_id))
+        pings = count_pings(self._peer, keepalive)
         if pings:
             self._pinged_s = ctx.now + (pings - 1) * self._keepalive_s
             ctx.set_timer(("alive", self.number), self._pinged_s + self._keepalive_s - ctx.now)

@@ -12,8 +12,10 @@ from __future__ import annotations
 
 from math import floor
 
+from underlay.event_queue import EventQueue
+from underlay.keepalive import KeepAlive
 from underlay.messages import Message
-from underlay.node import Address, Timer
+from underlay.node import Address
 from underlay.paths.tcp import HEADER_BYTES
 from underlay.simulation.forwarding import IpLayer
 from underlay.simulation.incarnation import Endpoint, Incarnation
@@ -38,20 +40,15 @@ class IdlePings:
         self._endpoints = endpoints
         self._end_s = end_s
 
-    def count(
-        self,
-        client: Incarnation,
-        peer: Address,
-        ping: Message,
-        pong: Message,
-        period_s: float,
-        timeout: Timer,
-    ) -> int:
+    def count(self, client: Incarnation, peer: Address, keepalive: KeepAlive) -> int:
         """Count a ping now, and one in each further period. Return their number, which may be 0.
 
-        `timeout` is the peer's timer for a silent client. It does not count as an event after the first ping,
-        because the peer then finds the last one in `Streams.transfer_ages_s`.
+        Both ends find the last one in `Streams.transfer_ages_s`, as a sign of life.
         """
+        ping, pong, period_s, silence_s, silence_timer = keepalive
+        events = client.host.events
+        if not self._quiet_periods(events, period_s):
+            return 0
         server = self._endpoints[peer].live
         near = client.streams.idle_stream(peer)
         far = server.streams.idle_stream(client.address) if server else None
@@ -61,11 +58,9 @@ class IdlePings:
         back = self._clear_hop(far, pong)
         if not (out and back and client.is_prompt(_SERVICE_S_MAX) and server.is_prompt(_SERVICE_S_MAX)):
             return 0
-        events = near.events
-        if min(events.next_s, self._end_s) <= events.now + EXCHANGE_S:
-            return 0
-        quiet_until_s = min(events.next_s_except(server.timer_token(timeout)), self._end_s)
-        pings = floor((quiet_until_s - events.now - EXCHANGE_S) / period_s) + 1
+        server.cancel_timer(silence_timer)  # It would be the next event, and the pings postpone it.
+        pings = self._quiet_periods(events, period_s)
+        server.set_timer(silence_timer, (pings - 1) * period_s + silence_s)
         ping_bytes = client.node.protocol.size(ping)
         pong_bytes = server.node.protocol.size(pong)
         now_s = events.now
@@ -76,6 +71,12 @@ class IdlePings:
         _charge(client.endpoint, server.endpoint, ping, ping_bytes, pings)
         _charge(server.endpoint, client.endpoint, pong, pong_bytes, pings)
         return pings
+
+    def _quiet_periods(self, events: EventQueue, period_s: float) -> int:
+        """How many exchanges, the first of them now, end before the next event."""
+        events.drop_leading(Incarnation.is_cancelled_timer)
+        spare_s = min(events.next_s, self._end_s) - events.now - EXCHANGE_S
+        return floor(spare_s / period_s) + 1 if spare_s > 0.0 else 0
 
     def _clear_hop(self, stream: Stream, message: Message) -> Hop | None:
         """The stream's only hop, if the message crosses it quickly and with certainty."""

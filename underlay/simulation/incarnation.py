@@ -17,7 +17,9 @@ from math import inf, nextafter
 from random import Random
 from typing import Any, Protocol
 
+from underlay.event_queue import Entry
 from underlay.faults.kinds import SensorFault
+from underlay.keepalive import KeepAlive
 from underlay.messages import Message
 from underlay.network import seeded
 from underlay.node import Address, Node, Timer, Work, result_of
@@ -267,12 +269,10 @@ class Incarnation:
         notify = partial(self._deliver_soon, self.address, message)
         self._when_durable((self.streams.when_acknowledged, peer, notify))
 
-    def count_pings(
-        self, peer: Address, ping: Message, pong: Message, period_s: float, timeout: Timer
-    ) -> int:
+    def count_pings(self, peer: Address, keepalive: KeepAlive) -> int:
         """Also for those models; see `IdlePings.count`."""
         count = self.host.count_pings
-        return count(self, peer, ping, pong, period_s, timeout) if count else 0
+        return count(self, peer, keepalive) if count else 0
 
     def when_durable(self, message: Message) -> None:
         self._when_durable((self._deliver_soon, self.address, message))
@@ -335,9 +335,11 @@ class Incarnation:
         self._clock_offset_s: float = clock.read(0.0)
         self._clock_rate: float = 1.0 / clock.global_delay(1.0)
 
-    def timer_token(self, key: Timer) -> int | None:
-        """The sequence number of a pending timer's event."""
-        return self._timers.get(key)
+    @staticmethod
+    def is_cancelled_timer(event: Entry) -> bool:
+        _, token, call, key, _, _ = event
+        owner = getattr(call, "__self__", None)
+        return isinstance(owner, Incarnation) and call == owner._fire and owner._timers.get(key) != token
 
     def is_prompt(self, service_s_max: float) -> bool:
         """Whether the node would answer a message at once, on a fast processor whose clock does not drift."""
