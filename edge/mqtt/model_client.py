@@ -384,6 +384,11 @@ class Connection:
         unacknowledged = self._unacknowledged.pop(packet_id, None)
         if unacknowledged is not None:
             self._notify(ctx, Published(self.broker, unacknowledged.token, reason_code))
+        if self._watchdog and not self._waiting:
+            # End the wait for this answer. Its timer would interrupt the counting of other clients' pings.
+            until_ping_s = self._watchdog.due_s(self._heard_s, waiting=False) - ctx.now
+            if 0 < until_ping_s < inf:
+                ctx.set_timer(("alive", self.number), until_ping_s)
 
     def _on_publish(self, ctx: Context, packet: PublishPacket) -> None:
         token = None
