@@ -5,7 +5,7 @@ time, and `underlay.emulation` runs it on Mininet.
 
 Start at `node`, which is all that a protocol sees, and then `plan`, which is all that a fabric gets.
 
-- What can a node use? `node`, with `messages`, `store`, `clock` and `event`
+- What can a node use? `node`, with `messages`, `store`, `clock`, `event` and `keepalive`
 - What describes a run? `plan`, with `network` and `program_service`
 - When does a packet arrive on a link, or get lost? `links`
 - Where is a device, and how strong is its signal? `radio`

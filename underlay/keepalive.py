@@ -15,6 +15,6 @@ class KeepAlive(NamedTuple):
     pong: Message
     period_s: float
     silence_s: float
-    """How long the server waits for a sign of life."""
+    """How long the server waits for a sign of life. This is between one and two periods."""
     silence_timer: Timer
     """The server's timer for that wait."""

@@ -58,9 +58,9 @@ class IdlePings:
         back = self._clear_hop(far, pong)
         if not (out and back and client.is_prompt(_SERVICE_S_MAX) and server.is_prompt(_SERVICE_S_MAX)):
             return 0
-        server.cancel_timer(silence_timer)  # It would be the next event, and the pings postpone it.
+        # The server's timer only sets itself again while pings arrive, so it does not end the series.
+        check_s = server.take_timer_if_next(silence_timer)
         pings = self._quiet_periods(events, period_s)
-        server.set_timer(silence_timer, (pings - 1) * period_s + silence_s)
         ping_bytes = client.node.protocol.size(ping)
         pong_bytes = server.node.protocol.size(pong)
         now_s = events.now
@@ -68,6 +68,10 @@ class IdlePings:
             events.now = now_s + number * period_s  # The link's meter books its work in the current second.
             _exchange(near, far, out, back, events.now, ping_bytes, pong_bytes)
         events.now = now_s
+        if check_s is not None:
+            if check_s < far.receiving_s:  # It was last set between the last two pings.
+                check_s = far.receiving_s - period_s + silence_s
+            server.set_timer(silence_timer, check_s - now_s)
         _charge(client.endpoint, server.endpoint, ping, ping_bytes, pings)
         _charge(server.endpoint, client.endpoint, pong, pong_bytes, pings)
         return pings

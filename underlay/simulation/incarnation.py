@@ -341,6 +341,14 @@ class Incarnation:
         owner = getattr(call, "__self__", None)
         return isinstance(owner, Incarnation) and call == owner._fire and owner._timers.get(key) != token
 
+    def take_timer_if_next(self, key: Timer) -> float | None:
+        """If no other timer or packet comes before this timer, cancel it and return its global time."""
+        due_s, token, *_ = self._events.heap[0]
+        if self._timers.get(key) != token:
+            return None
+        self.cancel_timer(key)
+        return due_s
+
     def is_prompt(self, service_s_max: float) -> bool:
         """Whether the node would answer a message at once, on a fast processor whose clock does not drift."""
         if self._barrier is not None or self._clock_rate != 1.0:

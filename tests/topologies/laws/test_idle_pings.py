@@ -69,14 +69,16 @@ def test_pings_are_counted_in_at_least_half_of_those_cases(both_paths):
     "fault",
     [
         {"kind": "link-down", "between": CABLE, "for_s": 4},
-        {"kind": "degrade", "between": CABLE, "changes": {"loss_ratio": 0.4}, "for_s": 200},
+        {"kind": "degrade", "between": CABLE, "changes": {"loss_ratio": 0.4}, "for_s": 40},
         {"kind": "crash", "device": "sink", "for_s": 40},
         {"kind": "pause", "device": "hub", "for_s": 40},
     ],
     ids=lambda fault: fault["kind"],
 )
 def test_a_fault_after_counted_pings_finds_the_same_timers(fault, both_paths):
-    short, plain = both_paths(Case(QUIET_STAR, keys={"fault": [fault | {"at_s": 300.5}]}))
+    """It comes five times, to meet different phases of the pings."""
+    faults = [fault | {"at_s": 151.5 + 141 * number} for number in range(5)]
+    short, plain = both_paths(Case(QUIET_STAR, keys={"fault": faults}))
     assert short.events < 0.9 * plain.events
     assert_same(short, plain)
 
