@@ -47,7 +47,9 @@ def spec(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 def without_pages(monkeypatch: pytest.MonkeyPatch) -> None:
     """Reports have tests of their own, and take longer than these runs."""
 
-    def write(folders: list[Path], target: Path, names: Sequence[str] = (), *_: object) -> None:
+    def write(
+        folders: list[Path], target: Path, names: Sequence[str] = (), *_: object, **_named: object
+    ) -> None:
         assert all((folder / "manifest.json").exists() for folder in folders)
         assert len(names) in (0, len(folders))
         target.write_text("<html>", encoding="utf-8")
