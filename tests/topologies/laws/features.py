@@ -538,3 +538,6 @@ TOO_SLOW = (
 )
 """These keep timers of a few seconds at any period (docs/reference/architecture-rules.md),
 so hours of them take up to a minute to check. They meet at the shorter periods."""
+
+DISCONNECTED = {"ring", "second-radio", "roaming"}
+"""Each of the last two makes stations, which forward nothing. Together they cut the ring in two places."""

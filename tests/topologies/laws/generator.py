@@ -12,6 +12,7 @@ from itertools import combinations
 from random import Random
 
 from tests.topologies.laws.features import (
+    DISCONNECTED,
     FAULTS,
     FEATURES,
     INCOMPATIBLE,
@@ -107,7 +108,7 @@ def merged(spec, keys):
 
 def completions(names):
     """Each compatible way to add the features that `names` need, and one of each required axis."""
-    if any(combination.issubset(names) for combination in TOO_SLOW):
+    if any(combination.issubset(names) for combination in (*TOO_SLOW, DISCONNECTED)):
         return
     choices = _missing(names)
     if not choices:
