@@ -22,6 +22,7 @@ from edge.queues.device_queue import QUEUE_BYTES
 from edge.sensors.sensor import SensorConfig
 from edge.sleeping.cycle import DutyCycle, SleepConfig, SleepingNode
 from edge.uplinks.codec import FIXED_HEADER_BYTES
+from edge.uplinks.frames import typical_value_bytes
 from edge.viewers.node import NAME as VIEWERS
 from edge.viewers.node import Request
 from gateway.delivery.routing.config import Routing
@@ -187,6 +188,14 @@ class Experiment(msgspec.Struct, frozen=True, dict=True):
     def shares_frames(self) -> bool:
         """Whether the values that a device takes at one moment travel in one frame."""
         return self.architecture == "unconfirmed"
+
+    @cached_property
+    def value_bytes(self) -> dict[str, list[int | None]]:
+        """For each sensor in `sources`, the typical size of a value in a frame. None if it is unknown."""
+        return {
+            device: [typical_value_bytes(sensor, device) for sensor in sensors]
+            for device, sensors in self.sources.items()
+        }
 
     @property
     def sun(self) -> Sun:

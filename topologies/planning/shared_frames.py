@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from edge.sensors.sensor import SensorConfig
 from edge.uplinks.codec import FIXED_HEADER_BYTES
-from edge.uplinks.frames import DATAGRAM_VALUE_BYTES_MAX, Framing, ids_in, shares_frames, typical_value_bytes
+from edge.uplinks.frames import DATAGRAM_VALUE_BYTES_MAX, Framing, ids_in, shares_frames
 from edge.uplinks.unconfirmed import Uplink
 from topologies.encoded_observations import observations_in
 from topologies.network.topology import Topology
@@ -58,7 +58,10 @@ def sensors_as_sent(experiment: Experiment) -> dict[str, list[SensorConfig | Non
     if not experiment.shares_frames:
         return {name: list(sensors) for name, sensors in experiment.sources.items()}
     room_bytes = _room_bytes(experiment)
-    return {name: _as_sent(name, sensors, room_bytes[name]) for name, sensors in experiment.sources.items()}
+    return {
+        name: _as_sent(sensors, experiment.value_bytes[name], room_bytes[name])
+        for name, sensors in experiment.sources.items()
+    }
 
 
 def with_room_for_wakeups(experiment: Experiment, topology: Topology) -> Topology:
@@ -98,10 +101,11 @@ def _wakeup_bytes(sensors: tuple[SensorConfig, ...], sleep: Sleep | None) -> int
     return ceil(count) * (HEADER_BYTES + FIXED_HEADER_BYTES + min(payload_bytes, _FRAME_BYTES_MAX))
 
 
-def _as_sent(device: str, sensors: tuple[SensorConfig, ...], room_bytes: int) -> list[SensorConfig | None]:
+def _as_sent(
+    sensors: tuple[SensorConfig, ...], value_bytes: list[int | None], room_bytes: int
+) -> list[SensorConfig | None]:
     sent: list[SensorConfig | None] = []
-    for sensor in sensors:
-        size_bytes = typical_value_bytes(sensor, device)
+    for sensor, size_bytes in zip(sensors, value_bytes, strict=True):
         if size_bytes is None:
             sent.append(sensor)
             continue
