@@ -97,10 +97,11 @@ class Outbox:
         copies: list[Copy] = []
         for entry in waiting:
             if isinstance(entry.content, Copy):
-                trial_batch = Batch((*copies, entry.content))
-                size_bytes = IP_UDP_BYTES + GOSSIP_PROTOCOL.size(trial_batch)
-                overflows = size_bytes > self._config.batch_bytes or len(copies) == ITEMS_MAX
-                if copies and overflows:
+                if copies and not self._fits((*copies, entry.content)):
                     break
                 copies.append(entry.content)
         return Batch(tuple(copies))
+
+    def _fits(self, copies: tuple[Copy, ...]) -> bool:
+        size_bytes = IP_UDP_BYTES + GOSSIP_PROTOCOL.size(Batch(copies))
+        return size_bytes <= self._config.batch_bytes and len(copies) <= ITEMS_MAX

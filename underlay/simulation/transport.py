@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from functools import partial
+from functools import cache, partial
 from heapq import heappush
 
 from underlay.access.channel import ChannelModel
@@ -63,6 +63,9 @@ class Transports:
         self._endpoints = endpoints
         self._wrap = wrap
         self._measured: dict[int, Measured] = {}
+        # Choosing an access point for each station is slow. The choice lasts until a hop opens or closes.
+        self.repetition = cache(self._find_repetition)
+        carrier.on_hops_changed = self.repetition.cache_clear
 
     def find(self, source: Endpoint, peer: Address) -> Transport:
         """The transport from a node to `peer`; raises KeyError for an unknown device or local node."""
@@ -142,7 +145,7 @@ class Transports:
             broadcasts.append((antenna, Audience(hearers, self.transceivers.sleepers)))
         return OneHopTransport(self, f"*/{name}", pairs, broadcasts, filtered)
 
-    def repetition(self, uplink: Hop, name: str) -> Broadcast | None:
+    def _find_repetition(self, uplink: Hop, name: str) -> Broadcast | None:
         """How an access point repeats a broadcast that it got over `uplink`. None if it serves nobody.
 
         The frame stays in its cell, so no NAT filters it.

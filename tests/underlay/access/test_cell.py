@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from tests.underlay.emulation.ether.running import running
 from tests.underlay.simulation.actors import Actor, Note, heard, says, usage
-from underlay.faults import OneWayCut
+from underlay.faults import LinkDown, LinkUp, OneWayCut
 from underlay.links.link import LinkSpec
 from underlay.network import Channel, Device, Network
 from underlay.simulation import Simulation, plan_of
@@ -77,3 +77,17 @@ def emulated(channel, sender, cuts, folder):
 )
 def test_who_repeats_and_who_receives(fabric, keys, sender, cuts, receivers, transmitters, tmp_path):
     assert fabric(replace(CELL, **keys), sender, cuts, tmp_path) == (receivers, transmitters)
+
+
+def test_the_repeater_changes_with_a_cut_and_with_its_end():
+    nodes = {name: {"x": Actor} for name in NAMES}
+    nodes["a"] = {"x": lambda: Actor({time_s: says("*/x", Note("hi")) for time_s in (1.0, 2.0, 3.0)})}
+    world = Simulation.from_plan(plan_of(nodes, channels=[CELL]))
+    world.run_until(1.5)
+    world.apply(LinkDown("p", "c"))
+    world.run_until(2.5)
+    world.apply(LinkUp("p", "c"))
+    world.run_until(3.5)
+    world.finish()
+    assert len(heard(world, "c/x")) == 3
+    assert [usage(world, point, "*", "frames") for point in ACCESS_POINTS] == [3, 1]
