@@ -44,6 +44,7 @@ from topologies.running.runner import (
 )
 from topologies.running.single_experiment import single_experiment
 from topologies.running.single_run import run as run
+from topologies.running.stage_display import showing_planning
 from topologies.spec.model import Spec
 from topologies.spec.reader import load_spec as load_spec
 from topologies.spec.tables.protocols import check_name, name_of
@@ -161,16 +162,17 @@ def compare(
         check_chart(settings, plot, out)
 
     def plan(settings: Settings, seeds: int) -> list[Case]:
-        return plan_comparison(
-            spec,
-            architectures=architectures,
-            seed=seed,
-            seeds=seeds,
-            settings=settings,
-            kill=kill,
-            targeted=targeted,
-            fabric=fabric,
-        )
+        with showing_planning(say):
+            return plan_comparison(
+                spec,
+                architectures=architectures,
+                seed=seed,
+                seeds=seeds,
+                settings=settings,
+                kill=kill,
+                targeted=targeted,
+                fabric=fabric,
+            )
 
     study: RobustnessStudy | TuningStudy | None = None
     if tune:

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from functools import cached_property, lru_cache
-from operator import itemgetter
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import msgspec
 
@@ -12,7 +12,9 @@ from edge.sensors.datasets import REPLAY_START_S, RegularTrack, Sample
 from edge.sensors.values import number_payload
 from underlay.data.meaning import convert
 from underlay.data.tables.options import TableOptions
-from underlay.errors import InputError
+
+if TYPE_CHECKING:
+    from underlay.data.tables.replaying import ReplayedTable
 
 Points = list[tuple[float, float]]
 """Times and values, in the order of time."""
@@ -27,14 +29,15 @@ class Recording(msgspec.Struct, frozen=True):
     column: int | None = None
     """The index of the column to read in place of `value`. A run stores it, and so keeps its values."""
 
-    def series(self) -> dict[str, dict[str, Points]]:
-        """The numbers by kind and device. Raises InputError."""
-        try:
-            status = Path(self.path).stat()
-        except OSError as error:
-            raise InputError(f"cannot be read: {error.strerror}", file=self.path) from error
-        # The arguments are the cache's key. The size and change time make a changed file miss the cache.
-        return _series(msgspec.msgpack.encode(self), (status.st_size, status.st_ctime_ns))
+    def table(self) -> ReplayedTable:
+        """The table as it is now. It stays the same object while the file is unchanged. Raises InputError."""
+        from underlay.data.tables.replaying import file_version  # noqa: PLC0415 (imports numpy)
+
+        return _table(msgspec.msgpack.encode(self), file_version(Path(self.path)))
+
+    def points(self, kind: str, device: str) -> Points:
+        """The numbers of one series. Raises InputError."""
+        return self.table().contents().points(kind, device)
 
 
 class RecordedSeries(msgspec.Struct, frozen=True):
@@ -77,23 +80,12 @@ class RecordedTrack(RegularTrack):
     @cached_property
     def _points(self) -> Points:
         # Loaded late: a resumed network counts the samples of earlier sensors, whose files may be gone.
-        return self._series.recording.series()[self._series.kind][self._series.device]
+        return self._series.recording.points(self._series.kind, self._series.device)
 
 
-@lru_cache(maxsize=32)
-def _series(packed: bytes, version: tuple[int, int]) -> dict[str, dict[str, Points]]:
+@lru_cache(maxsize=256)
+def _table(packed: bytes, version: tuple[int, int] | None) -> ReplayedTable:
     from underlay.data.tables.replaying import ReplayedTable  # noqa: PLC0415 (imports numpy)
 
     recording = msgspec.msgpack.decode(packed, type=Recording)
-    table = ReplayedTable(Path(recording.path), recording.options, recording.wanted_kind, recording.column)
-    series: dict[str, dict[str, Points]] = {}
-    for row in table.readings():
-        # The comparison excludes NaN, infinities and integers that are too large for a float.
-        if isinstance(row.value, int | float) and abs(row.value) < 1e308:
-            devices = series.setdefault(row.kind, {})
-            points = devices.setdefault(row.device, [])
-            points.append((row.t_event, float(row.value)))
-    for devices in series.values():
-        for points in devices.values():
-            points.sort(key=itemgetter(0))
-    return series
+    return ReplayedTable(Path(recording.path), recording.options, recording.wanted_kind, recording.column)

@@ -35,6 +35,7 @@ def drifting_replays(experiment: Experiment) -> Iterator[Diagnostic]:
         return
     spec = experiment.spec
     _, stop_s = spec.counted_s
+    reported = set()
     for n, replay in experiment.replays.items():
         key, period_s = f"sensor[{n}]", spec.sensor[n].period_s
         steps = int((stop_s - spec.warmup_s / 2) / period_s) - 1
@@ -48,7 +49,8 @@ def drifting_replays(experiment: Experiment) -> Iterator[Diagnostic]:
                 if sensor.series and sensor.series.recording in recordings and sensor.period_s == period_s:
                     track = RecordedTrack(sensor.series)
                     first_s, last_s = (track.sample(k, sensor.step_s).t_event for k in (0, steps))
-                    name = f"{sensor.kind} of {device}" if len(replay.series) > 1 else device
+                    label = experiment.topology.labels.get(device, device)
+                    name = f"{sensor.kind} of {label}" if len(replay.series) > 1 else label
                     ends_s[name] = last_s
                     longest_s = max(longest_s, last_s - first_s)
         if not ends_s:
@@ -62,4 +64,7 @@ def drifting_replays(experiment: Experiment) -> Iterator[Diagnostic]:
             effect = f"{seconds(longest_s)} of data pass in {seconds(run_s)} of the run"
         else:
             continue
-        yield SERIES_DRIFT(f"each device replays one row per period, so {effect}", key=key)
+        # Sensors that replay columns of the same rows drift alike.
+        if (spec.sensor[n].file, effect) not in reported:
+            reported.add((spec.sensor[n].file, effect))
+            yield SERIES_DRIFT(f"each device replays one row per period, so {effect}", key=key)

@@ -22,9 +22,12 @@ from topologies.spec.model import Spec
 from underlay.diagnostics import Diagnostic
 from underlay.power.energy import Power
 from underlay.power.sun import DAY_S
+from underlay.wording import size
 
 _READING_COST_S = 0.0003
 """The CPU time for one reading in a small star. Other architectures and larger networks mostly cost more."""
+_READING_TRACE_BYTES = 700
+"""What one reading adds to the trace of a small star, on Wi-Fi or LoRaWAN."""
 _LONG_RUN_S = 3600.0
 
 
@@ -152,7 +155,9 @@ def long_run(experiment: Experiment) -> Iterator[Diagnostic]:
     if cost_s > _LONG_RUN_S:
         yield rules.LONG_RUN(
             f"simulating {readings:,} readings takes about {seconds(cost_s)}, "
-            f"at {_READING_COST_S * 1000:g} ms for each",
+            f"at {_READING_COST_S * 1000:g} ms for each, "
+            f"and writes a trace of about {size(readings * _READING_TRACE_BYTES)}, "
+            f"at {size(_READING_TRACE_BYTES)} for each",
             "Lower duration_s, raise sensor.N.period_s, or use fewer devices.",
         )
 

@@ -15,6 +15,7 @@ from threading import Lock
 from time import monotonic
 from typing import NamedTuple
 
+from topologies.formats import run_time
 from topologies.planning.experiment import Experiment
 from topologies.running.stage_display import LONG_S, PLAIN_INTERVAL_S, StageDisplay, StatusLine, roughly
 from underlay.support.stages import Stage, listening
@@ -39,6 +40,8 @@ class Step(NamedTuple):
     """The completed share of the virtual time. None once the run has written its results."""
     stage: Stage | None = None
     """What the run does besides simulating. With it, `share` has no meaning."""
+    time_s: float = 0.0
+    """The virtual time that the run has reached."""
 
 
 OnStep = Callable[[Step], None]
@@ -63,7 +66,8 @@ def watched(report: OnStep, run: str, experiment: Experiment) -> Iterator[Iterat
     def pauses() -> Iterator[float]:
         for time_s in pause_times(duration_s):
             yield time_s
-            report_rarely(Step(run, experiment.name, time_s / duration_s), always=time_s == duration_s)
+            step = Step(run, experiment.name, time_s / duration_s, time_s=time_s)
+            report_rarely(step, always=time_s == duration_s)
 
     def on_stage(stage: Stage | None) -> None:
         if stage is not None:
@@ -138,6 +142,7 @@ class Progress:
             self._spent_s[name] = self._spent_s.get(name, 0.0) + now_s - pace.start_s
         else:
             self._running[step.run].add(now_s, step.share)
+            self._running[step.run].time_s = step.time_s
 
     def _left_s(self) -> float | None:
         """Estimate the time left. None while no run has shown its pace.
@@ -176,12 +181,17 @@ class Progress:
         self._display.postpone()
         running_shares = sum(pace.share for pace in self._running.values())
         done = (self._ended.total() + running_shares) / self._planned
-        text = f"{int(100 * done)} % simulated, about {roughly(left_s)} left"
+        text = f"{int(100 * done)} % simulated{self._time_reached()}, about {roughly(left_s)} left"
         if self._line is not None:
             self._line.status(text if done < 1 else "writing the results")
         elif done < 1 and now_s - self._said_s >= max(PLAIN_INTERVAL_S, now_s / 5):
             self._said_s = now_s
             self._say(text)
+
+    def _time_reached(self) -> str:
+        """The virtual time of the run that is furthest behind. In a long run, the percentage hardly moves."""
+        minutes = min((pace.time_s for pace in self._running.values()), default=0.0) // 60
+        return f" (at {run_time(60 * minutes)})" if minutes else ""
 
 
 class _Pace:
@@ -194,7 +204,7 @@ class _Pace:
     def __init__(self, architecture: str, start_s: float) -> None:
         self.architecture = architecture
         self.start_s = start_s
-        self.spent_s = self.share = 0.0
+        self.spent_s = self.share = self.time_s = 0.0
         self.left_s: float | None = None
         self._recent = deque[tuple[float, float]]()
         """Time spent and share done."""

@@ -27,6 +27,7 @@ from topologies.running.runner import (
     write_page,
 )
 from topologies.running.single_experiment import experiment_on_fabric
+from topologies.running.stage_display import showing_planning
 from topologies.spec_source import AnySpec, Architecture, source_of
 from underlay import diagnostics
 
@@ -67,7 +68,8 @@ def run(
     if messages:
         settings["messages"] = True
     source = source_of(spec, architecture or ())
-    experiment, choice = experiment_on_fabric(source, seed, settings, fabric, pcap=pcap)
+    with showing_planning(say):
+        experiment, choice = experiment_on_fabric(source, seed, settings, fabric, pcap=pcap)
     say(f"{choice.fabric} ({choice.reason})")
     folder = new_folder(experiment.spec.name, out)
     baseline = baseline_of(experiment.spec)

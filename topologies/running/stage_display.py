@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import closing, contextmanager
 from contextvars import copy_context
 from threading import Event, Lock, Thread
 from time import monotonic
 from typing import Protocol, runtime_checkable
 
 from topologies.formats import seconds
-from underlay.support.stages import Stage
+from underlay.support.stages import Stage, listening
 
 LONG_S = 10.0
 """Work that takes longer than this shows its progress."""
@@ -102,6 +103,18 @@ class StageDisplay:
         if not done_then < stage.done < stage.total or now_s - began_s < _ESTIMATE_AFTER_S:
             return None
         return (stage.total - stage.done) * (now_s - began_s) / (stage.done - done_then)
+
+
+@contextmanager
+def showing_planning(say: Callable[[str], None]) -> Iterator[None]:
+    """Show the stages of building experiments, such as reading a sensor's file.
+
+    It waits only half of `LONG_S`, because more work follows. Its thread ends before workers are forked.
+    """
+    line = say if isinstance(say, StatusLine) else None
+    display = StageDisplay(line.status if line else say, rewrites=bool(line), quiet_s=LONG_S / 2)
+    with closing(display), listening(display.update):
+        yield
 
 
 def _describe(stage: Stage) -> str:

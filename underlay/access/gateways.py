@@ -20,7 +20,10 @@ from underlay.tracing.trace import Event
 
 
 class Uplink(Event, frozen=True, tag="uplink"):
-    """Which gateways received a packet of a LoRaWAN end device."""
+    """Which gateways received a packet of a LoRaWAN end device.
+
+    In a long run, `t` is the end of the usage interval. The uplink's own time is `ended_s`.
+    """
 
     channel: str
     source: str

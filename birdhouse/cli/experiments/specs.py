@@ -18,7 +18,7 @@ from birdhouse.cli.options import (
     JsonOption,
     SetOption,
     SpecFile,
-    log,
+    log_once,
 )
 from birdhouse.cli.settings import single_settings
 from birdhouse.cli.startup import loading
@@ -101,6 +101,7 @@ def check(
         from birdhouse.cli.tables import check_table, console
         from topologies.checks.checking import check_spec
         from topologies.reporting.terminal.network_text import network_text
+        from topologies.running.stage_display import showing_planning
 
     def draw(topology: Topology, name: str) -> None:
         from topologies.reporting.charts.network_plot import plot_network
@@ -110,7 +111,8 @@ def check(
     overrides = single_settings(settings or [])
     file_options = {"plot": plot, "map": map_file, "GeoJSON": geojson}
     files = {kind: path for kind, path in file_options.items() if path}
-    with ExitStack() as stack:
+    say = log_once()
+    with ExitStack() as stack, showing_planning(say):
         for path in files.values():
             stack.enter_context(owned_by_caller(path))
         checked, topology = check_spec(
@@ -119,7 +121,7 @@ def check(
             draw if plot else None,
             architectures or (),
             execute=not no_exec,
-            say=log,
+            say=say,
             output=geojson,
         )
         if map_file or geojson:

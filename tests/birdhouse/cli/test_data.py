@@ -110,7 +110,7 @@ def test_a_saved_schema_serves_commands_job_files_and_sensors():
     (series,) = load_replay(sensor, "sensor[0]", Path("own")).series["temperature"]
     Path("own/s.toml").unlink()  # its content has travelled
     assert "temperature,12.5" in job_runs.run(source, "local", [Path("garden.csv")]).result.table().csv()
-    assert [value for _, value in series.recording.series()["temperature"]["garden"]] == [12.5, 13.5, 20]
+    assert [value for _, value in series.recording.points("temperature", "garden")] == [12.5, 13.5, 20]
 
 
 def test_look_counts_the_events_of_a_folder():

@@ -14,7 +14,7 @@ def warnings_of(spec, **options):
 
 
 def test_the_warning_states_the_readings_and_their_cost():
-    """Four devices for 100 days make 34.56 million readings, which is 2.88 h at 0.3 ms."""
+    """Four devices for 100 days make 34.56 million readings: 2.88 h at 0.3 ms, and 24.2 GB at 700 B."""
     spec = {
         "duration_s": "100d",
         "network": {"shape": "star", "birdhouses": 4},
@@ -22,7 +22,10 @@ def test_the_warning_states_the_readings_and_their_cost():
     }
     (warning,) = warnings_of(spec)
     assert warning.message.startswith("simulating 34,559,")
-    assert warning.message.endswith(" readings takes about 2.9 h, at 0.3 ms for each")
+    assert warning.message.endswith(
+        " readings takes about 2.9 h, at 0.3 ms for each, "
+        "and writes a trace of about 24.2 GB, at 700 B for each"
+    )
 
 
 @pytest.mark.slow

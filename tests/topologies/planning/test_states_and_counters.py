@@ -31,7 +31,7 @@ def replayed(folder, text, **keys):
     (folder / "log.csv").write_text(text)
     replay = load_replay(SensorSettings(file="log.csv", period_s=5, **keys), "sensor[0]", folder)
     values = {
-        kind: [value for _, value in first.recording.series()[first.kind][first.device]]
+        kind: [value for _, value in first.recording.points(first.kind, first.device)]
         for kind, (first, *_) in replay.series.items()
     }
     return values, replay
@@ -93,7 +93,7 @@ def test_the_column_value_takes_a_kind_that_names_no_column_or_on_request(keys, 
 def test_a_recording_that_was_stored_without_a_column_keeps_its_values(tmp_path):
     _, replay = replayed(tmp_path, BESIDE_VALUE, kind="door")
     stored = replace(replay.series["door"][0].recording, column=None)
-    assert [value for _, value in stored.series()["door"]["log"]] == [3, 4]
+    assert [value for _, value in stored.points("door", "log")] == [3, 4]
 
 
 def test_a_state_does_not_get_the_unit_of_the_value_beside_it(tmp_path):

@@ -53,6 +53,12 @@ def test_a_long_run_says_so_first_and_then_rarely(play):
     }
 
 
+def test_a_line_has_the_virtual_time_that_the_run_has_reached(play):
+    """A run simulates 10 min in each second, so a year takes 14.6 h."""
+    printed = play([(t, Step("star", "star", 600 * t / YEAR_S, time_s=600 * t)) for t in range(40)])
+    assert printed[37] == "0 % simulated (at 6 h 10 min), about 14.6 h left"
+
+
 def test_lines_get_rarer_in_a_run_of_hours(play):
     printed = play(run(4 * 3600))
     assert printed[7] == "simulating will take about 4.0 h"

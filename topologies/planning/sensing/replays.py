@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from functools import lru_cache
 from itertools import cycle
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -21,12 +23,16 @@ from underlay.data.tables.ambiguity import Ambiguous
 from underlay.data.tables.options import TableOptions, as_spec_keys
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError, unknown
+from underlay.support.stages import announce
 from underlay.wording import counted
 
 if TYPE_CHECKING:
+    from underlay.data.tables.replaying import ReplayedTable
     from underlay.data.tables.survey import Series, Survey
 
 _KIND_LENGTH_MAX = 32
+_SEVERAL_VALUES = re.compile(r"value=([^=]*\+|.*,\s*value=)")
+"""Matches `value=a+b` and `value=a,value=b`."""
 
 
 class Replay(msgspec.Struct, frozen=True):
@@ -88,13 +94,17 @@ def load_replay(sensor: SensorSettings, key: str, folder: Path) -> Replay:
     except InputError as error:
         raise InputError(str(error), key=f"{key}.table.schema") from error
     try:
-        replay = _replay(Recording(str(path), options, sensor.kind), sensor.file or "")
+        announce(f"reading {path.name}")
+        recording = Recording(str(path), options, sensor.kind)
+        replay = _replay(msgspec.msgpack.encode(recording), sensor.file or "", recording.table())
     except InputError as error:
         parts = (sensor.file, as_spec_keys(error.key or ""))
         where = ": ".join(part for part in parts if part)
-        raise InputError(
-            f"{where}: {error.problem}", key=f"{key}.file", hint=as_spec_keys(error.hint or "")
-        ) from error
+        hint = as_spec_keys(error.hint or "")
+        if error.key == "--columns" and _SEVERAL_VALUES.search(str(options.columns)):
+            hint = "to replay several columns, give each a [[sensor]] with its `kind`"
+        raise InputError(f"{where}: {error.problem}", key=f"{key}.file", hint=hint) from error
+    announce("checking the spec")
     return _with_unit(replay, sensor.value_unit, f"{key}.unit") if sensor.unit else replay
 
 
@@ -127,29 +137,30 @@ def unit_diagnostics(
             yield SENSOR_UNITS_DIFFER(f"{kind} is sent {' and '.join(phrases)}", "Convert them to one unit.")
 
 
-def _replay(recording: Recording, file: str) -> Replay:
+@lru_cache(maxsize=256)
+def _replay(packed: bytes, file: str, table: ReplayedTable) -> Replay:
+    """Check a packed `Recording`, once for all architectures and seeds. A changed file has a new `table`."""
     from underlay.data.tables.checking.units import units_in
-    from underlay.data.tables.replaying import ReplayedTable  # imports numpy
-    from underlay.data.tables.survey import describe
 
+    recording = msgspec.msgpack.decode(packed, type=Recording)
     path = Path(recording.path)
     wanted = recording.wanted_kind
-    table = ReplayedTable(path, recording.options, wanted)
     column = table.column_beside_value(wanted)
     if column is not None:
         recording = replace(recording, column=column)
-        table = ReplayedTable(path, recording.options, wanted, column)
+        table = recording.table()
     layout = table.layout
     has_payloads = layout.native or layout.payload >= 0
     has_value_column = layout.value and layout.value.name == "value"
     if has_payloads and not has_value_column:
         raise InputError("has encoded payloads, not values", hint="name the column of values with --columns")
-    contents = describe(table.readings, codes=table.code_log.found)
+    contents = table.contents().survey
+    states = table.contents().states
     if not contents.series:
         hint = f"states are {', '.join(STATES)}; `birdhouse data look` shows how it is read"
         raise InputError("has no numbers or states to replay", hint=hint)
     selected = _selected(contents, wanted)
-    unasked = _unasked_states(selected, table.states, recording.options)
+    unasked = _unasked_states(selected, states, recording.options)
     replayed_kinds = {one_series.kind for _, one_series in selected}
     from underlay.data.tables.checking import doubtful_codes  # It loads NumPy.
 
@@ -166,7 +177,7 @@ def _replay(recording: Recording, file: str) -> Replay:
         if one_series.first_s < 0 or one_series.last_s > EVENT_S_MAX:
             raise InputError("has times outside the years 1970 to 2286, which a gateway rejects")
         lengths.append(one_series.readings)
-        is_state = (one_series.device, one_series.kind) in table.states
+        is_state = (one_series.device, one_series.kind) in states
         recorded = RecordedSeries(
             recording, one_series.kind, one_series.device, is_state=is_state, has_times=table.has_times
         )

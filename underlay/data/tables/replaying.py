@@ -3,35 +3,36 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from functools import lru_cache
+from operator import itemgetter
 from pathlib import Path
 
 from msgspec.structs import replace
 
 from underlay.data.meaning import STATES
 from underlay.data.rules import COLUMN_GUESSED, HEADER_GUESSED
+from underlay.data.tables.checking.profile import Floats
 from underlay.data.tables.columns.event_logs import EVENT_KIND
 from underlay.data.tables.columns.headings import heading_of
 from underlay.data.tables.columns.time_columns import NoTimeColumn
 from underlay.data.tables.columns.views import Wanted, columns_called
 from underlay.data.tables.detecting.headers import first_rows
 from underlay.data.tables.layout import Field, Layout
-from underlay.data.tables.opening.blocks import blocks
+from underlay.data.tables.opening.blocks import Block, blocks, count_lines, rough_line_count
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.parsing.cells import is_marker, value_parser
 from underlay.data.tables.parsing.error_codes import CodeLog
 from underlay.data.tables.parsing.rows import Reading, readings
 from underlay.data.tables.selection import layouts_for, recorded_layout
+from underlay.data.tables.survey import describe
 from underlay.errors import InputError
+from underlay.support.stages import announce
 
 
 class ReplayedTable:
     """A file, of which a sensor wants one `kind` or all. Raises InputError.
 
     `column` is the result of `column_beside_value`, if that column is to be read.
-
-    Attributes:
-        states: the device and kind of each series of states. It is complete once `readings` has ended.
-        code_log: the error codes that `readings` has left out.
     """
 
     def __init__(self, path: Path, options: TableOptions, kind: str, column: int | None = None) -> None:
@@ -40,36 +41,24 @@ class ReplayedTable:
         self.layout = _layout(path, options, kind)
         if column is not None:
             self.layout = _with_only_column(self.layout, column, kind)
-        self.states: set[tuple[str, str]] = set()
-        self.code_log = CodeLog()
 
     @property
     def has_times(self) -> bool:
-        return bool(self.layout.time or self.layout.native)
+        return _has_times(self.layout)
 
-    def readings(self, on_bad: Callable[[str, str], None] = lambda *_: None) -> Iterator[Reading]:
-        """Yield the readings, with 0 and 1 for the words of states. Without times, their order is their time.
+    def contents(self) -> TableContents:
+        """Read all rows, unless this version of the file has been read with the same layout.
 
-        A series that has numbers is no state: the `off` among a thermostat's temperatures is not 0 °C.
+        So the sensors that replay different columns of a wide table share one pass.
         """
-        if _is_log(self.layout):  # None of its columns has only states.
-            yield from self._readings_as_written(on_bad)
-            return
-        numeric_series: set[tuple[str, str]] = set()
-        with_words: list[Reading] = []
-        for reading in self._readings_as_written(on_bad):
-            if isinstance(reading.value, int | float):
-                numeric_series.add((reading.device, reading.kind))
-            if isinstance(reading.value, str) and reading.value.casefold() in STATES:
-                with_words.append(reading)
-            else:
-                yield reading
-        for reading in with_words:
-            if (reading.device, reading.kind) in numeric_series:
-                yield reading
-            else:
-                self.states.add((reading.device, reading.kind))
-                yield reading._replace(fields={"value": STATES[reading.value.casefold()]})
+        known = _contents_so_far(self._path, file_version(self._path))
+        layout = replace(self.layout, diagnostics=())
+        for contents in known:
+            if contents.layout == layout:
+                return contents
+        contents = TableContents(self._path, layout)
+        known.append(contents)
+        return contents
 
     def column_beside_value(self, kind: str) -> int | None:
         """The index of the column that `kind` names, if the column `value` would be read under that name."""
@@ -83,18 +72,101 @@ class ReplayedTable:
         return None
 
     def unread_states(self) -> list[str]:
-        """The kinds of the columns of states that `readings` passes over."""
+        """The kinds of the columns of states that `contents` passes over."""
         read = {field.at for field in self.layout.fields} - {field.at for field in _beside_value(self.layout)}
         return [field.name for field in _state_columns(self._path, self.layout) if field.at not in read]
 
+
+class TableContents:
+    """What one pass over a file has found. It keeps 16 bytes for each reading. Raises InputError.
+
+    Attributes:
+        states: the device and kind of each series of states.
+    """
+
+    def __init__(self, path: Path, layout: Layout) -> None:
+        self._path = path
+        self.layout = layout
+        self.states: set[tuple[str, str]] = set()
+        self._code_log = CodeLog()
+        self._series: dict[tuple[str, str], tuple[Floats, Floats]] = {}
+        self._points: dict[tuple[str, str], list[tuple[float, float]]] = {}
+        self.survey = describe(self._readings, codes=self._code_log.found, on_series=self._keep)
+
+    def points(self, kind: str, device: str) -> list[tuple[float, float]]:
+        """The times and values of a series, in the order of time."""
+        key = device, kind
+        if key not in self._points:
+            times_s, values = self._series[key]
+            self._points[key] = sorted(zip(times_s.tolist(), values.tolist(), strict=True), key=itemgetter(0))
+        return self._points[key]
+
+    def _keep(self, device: str, kind: str, times_s: Floats, values: Floats) -> None:
+        self._series[device, kind] = times_s, values
+
+    def _readings(self, on_bad: Callable[[str, str], None]) -> Iterator[Reading]:
+        """Yield the readings, with 0 and 1 for the words of states. Without times, their order is their time.
+
+        A series that has numbers is no state: the `off` among a thermostat's temperatures is not 0 °C.
+        """
+        if _is_log(self.layout):  # None of its columns has only states.
+            yield from self._readings_as_written(on_bad)
+            return
+        numeric_series: set[tuple[str, str]] = set()
+        with_words: list[Reading] = []
+        for reading in self._readings_as_written(on_bad):
+            value = reading.value
+            if isinstance(value, int | float):
+                numeric_series.add((reading.device, reading.kind))
+            if isinstance(value, str) and value.casefold() in STATES:
+                with_words.append(reading)
+            else:
+                yield reading
+        for reading in with_words:
+            if (reading.device, reading.kind) in numeric_series:
+                yield reading
+            else:
+                self.states.add((reading.device, reading.kind))
+                yield reading._replace(fields={"value": STATES[reading.value.casefold()]})
+
     def _readings_as_written(self, on_bad: Callable[[str, str], None]) -> Iterator[Reading]:
-        found = blocks(self._path, self.layout)
         rows = readings(
-            self.layout, found, Reading, lambda line, why: on_bad(f"line {line}", why), code_log=self.code_log
+            self.layout,
+            self._announced_blocks(),
+            Reading,
+            lambda line, why: on_bad(f"line {line}", why),
+            code_log=self._code_log,
         )
-        if self.has_times:
+        if _has_times(self.layout):
             return rows
         return (row._replace(t_event=float(number)) for number, row in enumerate(rows))
+
+    def _announced_blocks(self) -> Iterator[Block]:
+        lines_total = rough_line_count(self._path, self.layout) or 0
+        lines_read = 0
+        for line, data in blocks(self._path, self.layout):
+            announce(f"reading {self._path.name}", lines_read, lines_total)
+            lines_read += count_lines(data)
+            yield line, data
+
+
+def file_version(path: Path) -> tuple[int, int] | None:
+    """The size and change time, which make a changed file miss a cache."""
+    try:
+        status = path.stat()
+    except OSError:
+        return None  # The reader reports why.
+    return status.st_size, status.st_ctime_ns
+
+
+@lru_cache(maxsize=32)
+def _contents_so_far(path: Path, version: tuple[int, int] | None) -> list[TableContents]:
+    """One shared list for each version of a file. It is searched, because a layout cannot be hashed."""
+    return []
+
+
+def _has_times(layout: Layout) -> bool:
+    return bool(layout.time or layout.native)
 
 
 def _layout(path: Path, options: TableOptions, kind: str) -> Layout:

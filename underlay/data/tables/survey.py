@@ -130,10 +130,16 @@ def survey(layout: Layout, found: Iterable[Block]) -> Survey:
     return describe(read)
 
 
-def describe(read: Read, read_events: Read = lambda _: (), codes: Collection[FoundCode] = ()) -> Survey:
+def describe(
+    read: Read,
+    read_events: Read = lambda _: (),
+    codes: Collection[FoundCode] = (),
+    on_series: Callable[[str, str, Floats, Floats], None] = lambda *_: None,
+) -> Survey:
     """Describe readings and events. It needs 16 bytes of memory for each reading.
 
     `codes` has the error codes that the readers have left out, once they have ended.
+    `on_series` gets the device, kind, times and values of each series, in the order of reading.
     """
     # Each series' array has times and values in turn.
     points: dict[tuple[str, str], array[float]] = defaultdict(lambda: array("d"))
@@ -162,6 +168,7 @@ def describe(read: Read, read_events: Read = lambda _: (), codes: Collection[Fou
     series = []
     for key in sorted(points):
         times_s, values = np.frombuffer(points[key]).reshape(-1, 2).T
+        on_series(*key, times_s, values)
         profile.add(Coded([key], np.zeros(len(values), np.intp)), times_s, values)
         series.append(_series(key, profile.table[-1], times_s, values))
     warnings = list(_warnings(profile, first_text))

@@ -52,7 +52,8 @@ class Reading(NamedTuple):
     @property
     def value(self) -> Any:
         """The field `value`, or else the first one."""
-        return self.fields.get("value", next(iter(self.fields.values()), None))
+        fields = self.fields
+        return fields["value"] if "value" in fields else next(iter(fields.values()), None)
 
 
 def cells_of(
