@@ -1,12 +1,17 @@
 """Phase 2 of one ballot: pipelined proposals, linearizable reads and membership changes.
 
 The leader sends Accept before its own disk has synced. Its own vote counts only after the sync.
+
+`_Change` has the states of a membership change. Invariants are numbered as in
+docs/design/storage-internals.md, "Paxos".
 """
 
 from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Sequence
+from enum import Enum, auto
+from typing import NamedTuple
 
 from kv.batching import Batcher, Proposal
 from kv.operations import Outcome
@@ -28,6 +33,42 @@ _EARLY_BYTES_MAX = 768 * 1024
 """Entries above this total size are sent only after the sync, to spread the copying over two handlers."""
 _ADMISSION_LAG_MAX = 16
 """A new member is admitted when it lags by at most this many entries."""
+
+
+class _Change(Enum):
+    """How far the leader is with replacing a member.
+
+    A change must be the only entry in flight (invariant 6). Otherwise the old members could choose an entry
+    at a position that belongs to the new ones. So the leader first lets its pipeline run empty:
+
+        NONE         -> CATCHING_UP  a newcomer that has a state asks for admission
+        CATCHING_UP  -> DRAINING     it lags by at most `_ADMISSION_LAG_MAX` entries
+        DRAINING     -> PROPOSED     all entries in flight are chosen
+        DRAINING     -> CATCHING_UP  it is no longer ready, for example because it needs a snapshot
+        either       -> NONE         it has not asked for an election timeout
+        NONE         -> PROPOSED     Phase 1 found an earlier leader's change (invariant 1)
+
+    For example, a leads a, b and c, and d asks to replace c. Writes go on while d fetches the log. When d is
+    close, entries up to 40 are in flight, and new writes wait. Once 40 is chosen, a proposes the members a, b
+    and d at 41. Position 42 belongs to a new ballot, which a majority of a, b and d must promise.
+    """
+
+    NONE = auto()
+    CATCHING_UP = auto()
+    """A newcomer has its turn. Proposals go on."""
+    DRAINING = auto()
+    """Proposals wait."""
+    PROPOSED = auto()
+    """Proposals wait. This state is final: later entries need a new Phase 1, and so a new `Leader`."""
+
+
+class _Newcomer(NamedTuple):
+    """The replica to admit next."""
+
+    member: Member
+    replaces: Address
+    asked_s: float
+    """When it last asked for admission."""
 
 
 class Leader:
@@ -69,14 +110,9 @@ class Leader:
         """Whether entries wait for the leader's sync before they are sent (`_EARLY_BYTES_MAX`)."""
         self._reads: deque[tuple[int, Token]] = deque()
         """Reads, and the heartbeat round that must be confirmed for each."""
-        self._newcomer: tuple[Member, Address] | None = None
-        """The replica to admit next, and the address of the member that it replaces."""
-        self._greeted_s = 0.0
-        """When `_newcomer` last asked for admission."""
-        self._draining = False
-        """Proposals are paused until the pipeline is empty, so that a new member can be admitted."""
-        self._changing = False
-        """A membership change is in flight. Proposals resume after it is chosen and Phase 1 has run again."""
+        self._change = _Change.NONE
+        self._newcomer: _Newcomer | None = None
+        """Set only in the states `CATCHING_UP` and `DRAINING`."""
 
     def open(self, ctx: Context, found: Sequence[bytes | None], promised: dict[Member, int]) -> None:
         """Propose the entries from Phase 1, no-ops for the holes, and a final no-op.
@@ -93,9 +129,9 @@ class Leader:
                 continue
             entries.append(data)
             if decode_entry(data).members:
-                self._changing = True  # the new members decide all later positions
+                self._change = _Change.PROPOSED  # The new members decide all later positions (invariant 6).
                 break
-        if not self._changing:
+        if self._change is not _Change.PROPOSED:
             entries.append(_NO_OP)
             self._serving_at = self._last + len(entries)
         self._append(ctx, entries)
@@ -128,7 +164,7 @@ class Leader:
             return False
         if self.group_commit.waits(ctx):
             return False
-        if self._changing or self._draining:
+        if self._change in (_Change.DRAINING, _Change.PROPOSED):
             return False
         in_flight = self._last - self._execution.applied
         room = self._settings.in_flight_max - in_flight
@@ -237,7 +273,7 @@ class Leader:
         """Bring a new replica up to date and schedule it to replace a member.
 
         A member's new disk replaces only its old disk, so the group keeps its size and its addresses. A copy
-        of a member's disk is never admitted, because the two would prepare the same ballots.
+        of a member's disk is never admitted, because the two would prepare the same ballots (invariant 2).
         """
         if any(member.disk == newcomer.disk for member in self.members):
             return
@@ -254,34 +290,33 @@ class Leader:
             follower.begin_snapshot(ctx)
         follower.send_again_if_stuck(ctx)  # an empty replica does not answer heartbeats
         # Only one newcomer is scheduled at a time, and only once it has a state.
-        if empty:
+        if empty or self._change is _Change.PROPOSED:
             return
         self._forget_silent_newcomer(ctx.now)
-        if self._newcomer is not None:
-            scheduled_member, _ = self._newcomer
-            if scheduled_member.address != newcomer.address:
-                return
-        self._newcomer = (newcomer, replaces)
-        self._greeted_s = ctx.now
+        if self._newcomer is None:
+            self._change = _Change.CATCHING_UP
+        elif self._newcomer.member.address != newcomer.address:
+            return
+        self._newcomer = _Newcomer(newcomer, replaces, asked_s=ctx.now)
 
     def change_members(self, ctx: Context) -> None:
         """Propose the membership change once the new replica is ready and the pipeline is empty."""
         self._forget_silent_newcomer(ctx.now)
-        if self._newcomer is None or self._changing or not self.serving:
+        newcomer = self._newcomer
+        if newcomer is None or not self.serving:
             return
-        newcomer, replaces = self._newcomer
-        follower = self._follower(newcomer)
+        follower = self._follower(newcomer.member)
         if follower is None or follower.snapshot is not None or not follower.answered:
-            self._draining = False  # the newcomer is not ready, so proposals go on
+            self._change = _Change.CATCHING_UP
             return
         chosen = self._acceptor.chosen
         if follower.window.through >= chosen - _ADMISSION_LAG_MAX:
-            self._draining = True
-        if self._draining and self._last == chosen:
-            staying = [m for m in self.members if m.address != replaces]
+            self._change = _Change.DRAINING
+        if self._change is _Change.DRAINING and self._last == chosen:  # Nothing is in flight (invariant 6).
+            staying = [member for member in self.members if member.address != newcomer.replaces]
             self._newcomer = None
-            self._changing = True
-            members = tuple(sorted([*staying, newcomer]))
+            self._change = _Change.PROPOSED
+            members = tuple(sorted([*staying, newcomer.member]))
             self._append(ctx, [encode_entry(PaxosEntry(self._time_s(ctx), members=members))])
 
     def dismiss_replaced(self, ctx: Context) -> None:
@@ -293,9 +328,9 @@ class Leader:
 
     def _forget_silent_newcomer(self, now_s: float) -> None:
         """A newcomer asks once per heartbeat. One that has stopped gets no vote, and blocks no other."""
-        if self._newcomer is not None and now_s - self._greeted_s > self._settings.election_timeout_s:
+        if self._newcomer is not None and now_s - self._newcomer.asked_s > self._settings.election_timeout_s:
             self._newcomer = None
-            self._draining = False
+            self._change = _Change.NONE
 
     def _follow_returned_disk(self, member: Member, round_: int) -> None:
         """Follow the disk that now answers at an address, if it is not the one that is followed there.
