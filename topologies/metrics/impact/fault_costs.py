@@ -1,7 +1,8 @@
 """Gives each fault table of the spec an account: what it is blamed for, or why for nothing.
 
 This module blames nothing itself. It adds up the ledger's blame (`ledger.blame`), so a miss with two causes
-counts for both. The schedule lists the tables, which is how a fault that never began gets its account too.
+counts for both. `ledger.outage_origins` says which faults are behind an outage. The schedule lists the
+tables, which is how a fault that never began gets its account too.
 
 The text says "blamed for", because only a repetition without a fault shows what it cost. Where one
 run cannot tell whether a fault caused some misses, the text gives a range.
@@ -30,6 +31,7 @@ from topologies.metrics.ledger.accounts import Miss
 from topologies.metrics.ledger.analysis import DeliveryAnalysis
 from topologies.metrics.ledger.blame import BlamedMiss
 from topologies.metrics.ledger.causes import Finding
+from topologies.metrics.ledger.outage_origins import is_due_to_damage, numbers_behind
 from topologies.metrics.ledger.reasons import faults_of, main_finding
 from topologies.metrics.ledger.totals import Fates
 from topologies.metrics.records.faults import BegunFault
@@ -41,7 +43,6 @@ from underlay.support.intervals import Period, length, union
 from underlay.wording import abridged_list, counted, with_article
 
 _NAMED_MAX = 3
-_RESTARTS = ("crash", "stop-service")
 
 
 class FaultCost(msgspec.Struct, frozen=True, kw_only=True):
@@ -84,12 +85,22 @@ class FaultCost(msgspec.Struct, frozen=True, kw_only=True):
         return self.missed + self.missed_undecided
 
     @property
+    def has_cost(self) -> bool:
+        """Whether the faults are blamed for anything. Otherwise `why_harmless` says why not."""
+        stalled_s = self.storage_stalled_s + self.clients_stalled_s
+        return any(
+            (self.missed_at_most, self.not_stored, stalled_s, self.wrong_readings, self.repeated_tasks)
+        )
+
+    @property
     def outcome(self) -> str:
         """The account in words.
 
         >>> FaultCost(table="fault[0]", kind="crash", label="crash hub at 7.0 s", count=1, missed=35).outcome
         'blamed for 35 missed deliveries'
         """
+        if not self.has_cost:
+            return "; ".join((self.why_harmless, *self.meanwhile))
         costs = []
         if self.missed_undecided:
             costs.append(f"{self.missed:,} to {self.missed_at_most:,} missed deliveries")
@@ -105,8 +116,6 @@ class FaultCost(msgspec.Struct, frozen=True, kw_only=True):
             costs.append(counted(self.wrong_readings, "wrong reading"))
         if self.repeated_tasks:
             costs.append(counted(self.repeated_tasks, "repeated task"))
-        if not costs:
-            return "; ".join((self.why_harmless, *self.meanwhile))
         parts = [f"blamed for {', '.join(costs)}"]
         if self.missed_undecided:
             parts.append("one run cannot tell its share of the backlog")
@@ -204,7 +213,7 @@ class _Accountant:
             forwarded_for=tuple(dict.fromkeys(detour.source for detour in detours if detour.forwarders)),
             repeated_tasks=repeated_tasks,
         )
-        if cost.outcome:
+        if cost.has_cost:
             return msgspec.structs.replace(cost, meanwhile=meanwhile)
         if effective:
             why = self._why_harmless(cost, effective, detours)
@@ -259,22 +268,9 @@ class _Accountant:
         return sorted(set[_Group]().union(*map(self._groups_of, outages)))
 
     def _groups_of(self, outage: Outage) -> set[_Group]:
-        """Damage to a disk does not last, so its outage has no number. It is found by device and time."""
-        groups = {self._by_number[number] for number in outage.numbers if number in self._by_number}
-        if outage.numbers:
-            return groups
-        if outage.cause == "disk-damaged":  # The damage shows only at a start, so the restart is a cause too.
-            earlier = self._analysis.accounts.outage_index.at(outage.subject).during(0.0, outage.start_s)
-            restart = next((other for other in earlier if other.numbers and other.kind in _RESTARTS), None)
-            groups |= self._groups_of(restart) if restart else set()
-        for begun, group in self._disk_damage:
-            if begun.fault.subject != outage.subject or begun.t_s > outage.start_s:
-                continue
-            is_same = (begun.fault.kind, begun.t_s) == (outage.kind, outage.start_s)
-            ended_a_process = isinstance(begun.fault, RotDisk) and outage.cause == "disk-damaged"
-            if is_same or ended_a_process:
-                groups.add(group)
-        return groups
+        numbers = numbers_behind(outage, self._analysis.accounts.outage_index)
+        groups = {self._by_number[number] for number in numbers if number in self._by_number}
+        return groups | {group for damage, group in self._disk_damage if is_due_to_damage(outage, damage)}
 
     def _wrong_readings(self, faults: Sequence[BegunFault]) -> int:
         by_device: defaultdict[str, list[tuple[BadSensor, Period]]] = defaultdict(list)

@@ -15,6 +15,7 @@ summary stores.
 - Was a gateway down when the others missed its frame? `gateway_outages`.
 - Did an outage send it along the detour that held it up? `rerouting`.
 - Which outages does it count for, besides those of its reason? `blame`.
+- Which faults are behind an outage? `outage_origins`.
 - Which hosts and hops did it need? `routes`, from the paths in `reachability`.
 - Which of them were down? `outage_index`. Which were saturated? `resources`, `airtime_budget`, `rate_limits`.
 - Would a backlog keep growing in a longer run? `backlog`, with `demand` and `bunching`.
