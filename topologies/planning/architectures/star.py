@@ -429,43 +429,52 @@ class _Clients:
         return PATIENCE_ROUND_TRIPS * pace.round_trip_s + transfer_s + tls.compute_s
 
     def _with_idle_timers(self, device: str, session: SessionConfig) -> SessionConfig:
-        """Lengthen the default timers as far as the workload allows.
+        """Lengthen the default timers as far as the workload allows. The spec's own values stay.
 
-        A publisher needs no pings between its readings, because a missing reply reveals a failure. A
-        subscriber loses messages until it notices that the broker restarted. So it keeps its short
-        keep-alive, unless the publishers repeat those messages, or QoS 0 accepts their loss.
+        The rule is that a client pings only as often as it needs to notice a failure in time:
+
+        - A sleeper never pings while idle.
+        - A publisher needs no pings between its readings, because a missing reply reveals a failure.
+        - A subscriber gets no replies, so it pings once in each `_reaction_s`. So does a publisher whose
+          failover would miss the deadline if it began only at the next reading.
+        - A subscriber that would lose messages meanwhile keeps its short timers (`_may_notice_late`).
+
+        For example, with a reading every 600 s and a deadline of 300 s, a publisher's keep-alive is 900 s,
+        and the sink's is 30 s.
         """
-        experiment = self._experiment
+        if device in self._experiment.sleep:
+            return self._with_sleeper_timers(device, session)
         options = self._options
-        replace = msgspec.structs.replace
-        if keeps_connection(experiment, device):
-            return replace(
-                session,
-                keepalive_s=options.keepalive_s or KEEPALIVE_S_MAX,
-                reply_timeout_s=SILENCE_KEEPALIVES * self._patience_s(self._paces[device]),
-                spread_pings=False,
-                idle_pings=False,
-            )
-        if device in experiment.sleep:  # it is never connected while idle
-            return replace(session, spread_pings=False)
-        subscribes = experiment.subscribes(device)
+        subscribes = self._experiment.subscribes(device)
         scale = self._idle_scale(device)
-        if scale is None:
-            return session
-        if subscribes and not self._may_notice_late():
+        if scale is None or (subscribes and not self._may_notice_late()):
             return session
         reaction_s = self._reaction_s(device)
-        session = replace(
-            session, backoff_max_s=options.backoff_max_s or max(session.backoff_max_s, reaction_s)
-        )
+        backoff_max_s = options.backoff_max_s or max(session.backoff_max_s, reaction_s)
+        session = msgspec.structs.replace(session, backoff_max_s=backoff_max_s)
         if options.keepalive_s:
             return session
-        # Keep pinging often for a subscriber, and where a failover that starts only at the next reading would
-        # miss the deadline.
         failover_is_late = options.standby and self._failover_s(device, session) > scale.deadline_s
         if subscribes or failover_is_late:
-            return replace(session, keepalive_s=_keepalive_s(session, reaction_s))
-        keepalive_s = _keepalive_s(session, KEEPALIVE_PERIODS * scale.period_s)
+            return msgspec.structs.replace(session, keepalive_s=_keepalive_s(session, reaction_s))
+        return self._with_publisher_timers(device, session, scale.period_s)
+
+    def _with_sleeper_timers(self, device: str, session: SessionConfig) -> SessionConfig:
+        """A connection that is kept during sleep must outlast it, so only a missing reply ends it."""
+        session = msgspec.structs.replace(session, spread_pings=False)
+        if not keeps_connection(self._experiment, device):
+            return session
+        return msgspec.structs.replace(
+            session,
+            keepalive_s=self._options.keepalive_s or KEEPALIVE_S_MAX,
+            reply_timeout_s=SILENCE_KEEPALIVES * self._patience_s(self._paces[device]),
+            idle_pings=False,
+        )
+
+    def _with_publisher_timers(self, device: str, session: SessionConfig, period_s: float) -> SessionConfig:
+        """The keep-alive outlasts the period, but a reply is due as soon as with the short keep-alive."""
+        options = self._options
+        keepalive_s = _keepalive_s(session, KEEPALIVE_PERIODS * period_s)
         silence_s = session.keepalive_s
         if options.qos == 0:
             # Nothing repeats what is lost with a connection. So it must not expire in a NAT, and without a
@@ -476,7 +485,9 @@ class _Clients:
             if not options.standby:
                 silence_s = max(silence_s, min(keepalive_s, PAHO_KEEPALIVE_S))
         reply_timeout_s = SILENCE_KEEPALIVES * silence_s
-        return replace(session, keepalive_s=keepalive_s, reply_timeout_s=reply_timeout_s, spread_pings=False)
+        return msgspec.structs.replace(
+            session, keepalive_s=keepalive_s, reply_timeout_s=reply_timeout_s, spread_pings=False
+        )
 
     def _nat_timeout_s(self, device: str) -> float:
         """After how long a NAT between a client and its brokers forgets an idle connection."""
