@@ -16,6 +16,22 @@ Dates of storing may still be too early. A Raspberry Pi that was off for the win
 autumn, stores its broker's backlog, and then learns the time. That backlog would be months old. So when the
 dates change (a *step*), the gateway records those that it used before. Observations with these dates expire
 later by the size of the step. A step is *open* until the gateway restarts: further steps are added to it.
+
+A jump back that outlasts its doubt is a *set-back*. It may still be a mistake that a reboot corrects. So
+until it is made up for, a restart closes no step, and the gap between the two runs is a step too.
+
+An example, with all times in days:
+
+    event                         clock  in doubt  sweeps by  dates by  steps     set-back
+    start with an old date        100              100        100
+    NTP sets the clock            190    +90       100        190       +90
+    the doubt ends                191              191        191       +90
+    on day 200, a wrong setting   170    -30       170        200       +90
+    the doubt ends                171              171        171       +60, -30  30
+    a reboot corrects the clock   201    +30       171        201       +90, 0, +30
+
+The first step says that the backlog dated 100 was really stored on day 190, so it expires 90 days later.
+All three steps are open, and the next restart closes them.
 """
 
 from __future__ import annotations
@@ -70,16 +86,21 @@ class ClockHistory:
         self._jumps: list[_Jump] = []
         """Those in doubt, oldest first. Jumps forward come before jumps back."""
         self._closed_steps: list[ClockStep] = []
+        """Those from before the last restart. They change only if they led beyond a corrected date."""
         self._open_steps: list[ClockStep] = []
         self._first_date_s = 0.0
         """The first date since the last step."""
         self._set_back_s = 0.0
         """How far the clock was set back for longer than a doubt lasts, and not set forward again."""
         self._said_doubt_s = 0.0
-        # Three times, each minus the monotonic clock.
+        """The doubt that was last logged."""
+        # Three times, each minus the monotonic clock, so that they change only at a jump.
         self._unix_offset_s = 0.0
+        """The time of day. A change of this offset is a jump."""
         self._date_offset_s = 0.0
+        """The date that this gateway gives to what it stores. A change of this offset is a step."""
         self._median_offset_s = -inf
+        """The median of all gateways' clocks, which is the earliest date that a write may get."""
 
     def on_start(self, ctx: Context) -> None:
         saved = ctx.store.get(_STEPS)
