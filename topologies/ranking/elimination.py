@@ -80,8 +80,14 @@ class Ranking(NamedTuple):
 def ranking(contenders: Sequence[Contender], criteria: Sequence[Criterion]) -> Ranking:
     """Rank the contenders by the criteria, the most important first.
 
-    A contender that exceeds a duty cycle cannot win, unless all do. An overload is only a forecast, so it
-    breaks only a tie in the first criterion and the shares that follow it.
+    A contender that exceeds a duty cycle cannot win, unless all do.
+
+    An overload is only a forecast, so measured success counts for more, and costs count for less. Success is
+    the first criterion, and any shares (such as a delivery ratio) that come directly after it. An overloaded
+    contender is excluded only if it ties for the lead in those with one that is not overloaded.
+
+    For example, the criteria are the on-time rate and then traffic, and only star is overloaded. With 100 %
+    against gossip's 90 %, star wins. If both have 100 %, gossip wins, even if it has more traffic.
     """
     allowed = [contender for contender in contenders if not contender.is_over_budget] or list(contenders)
     overloaded = {contender.name for contender in allowed if contender.is_overloaded}
