@@ -14,6 +14,25 @@ from underlay.network import Network
 from underlay.tracing.trace import LinkUsage
 
 
+class _Totals(NamedTuple):
+    """A sender's counters since the run began. A record has their growth since the last record.
+
+    For example, totals of 10 frames and then of 14 give a record with `frames=4`.
+    """
+
+    frames: int = 0
+    bytes_on_air: int = 0
+    data_bytes: int = 0
+    airtime_s: float = 0.0
+    queue_dropped: int = 0
+    lost: int = 0
+    """Only on a link, like `cut`. A channel counts both for each hearer."""
+    cut: int = 0
+
+    def since(self, before: _Totals) -> _Totals:
+        return _Totals._make(map(sub, self, before))
+
+
 class LinkMeter:
     """Meters one direction of a link. `cut` is the total of packets dropped by faults."""
 
@@ -21,27 +40,38 @@ class LinkMeter:
 
     def __init__(self, link: str, source: str, target: str, cut: int = 0) -> None:
         self._names = (link, source, target)
-        self._reported = (0, 0, 0, 0.0, 0, 0, cut)
+        self._reported = _Totals(cut=cut)
 
     def read(self, model: LinkModel, now_s: float, cut: int) -> LinkUsage | None:
         """The use since the last call; None if there was none."""
         model.settle(now_s)
-        totals = (
+        totals = _Totals(
             model.frames,
             model.bytes_on_air,
             model.data_bytes,
             model.airtime_s,
-            model.lost,
             model.queue_dropped,
+            model.lost,
             cut,
         )
         peak = model.take_queue_peak_bytes() or UNSET
         if totals == self._reported and peak is UNSET:
             return None
-        frames, on_air, data, airtime_s, lost, dropped, cut = map(sub, totals, self._reported)
+        new = totals.since(self._reported)
         self._reported = totals
-        airtime_s = round(airtime_s, 9)
-        return LinkUsage(*self._names, frames, on_air, data, airtime_s, airtime_s, lost, dropped, cut, peak)
+        airtime_s = round(new.airtime_s, 9)
+        return LinkUsage(
+            *self._names,
+            frames=new.frames,
+            bytes_on_air=new.bytes_on_air,
+            data_bytes=new.data_bytes,
+            airtime_s=airtime_s,
+            received_s=airtime_s,
+            lost=new.lost,
+            queue_dropped=new.queue_dropped,
+            cut=new.cut,
+            queue_bytes_max=peak,
+        )
 
 
 class Listeners(NamedTuple):
@@ -96,11 +126,11 @@ class ChannelMeter:
 
     __slots__ = (
         "_addressed",
-        "_addressed_s",
         "_bystanders",
         "_channel",
         "_missed",
         "_overheard",
+        "_received_s",
         "_reported",
         "_sleepers",
         "_source",
@@ -121,17 +151,19 @@ class ChannelMeter:
         self._addressed = addressed
         self._overheard = overheard
         self._sleepers = sleepers
-        self._addressed_s: dict[str, float] = {}
+        self._received_s: dict[str, float] = {}
+        """By device, the receive time that records have so far. For a sleeper, it is that of the frames
+        addressed to it. For the sender itself, it is that of its receive windows."""
         self._channel = channel
         self._source = source
-        self._reported = (0, 0, 0, 0.0, 0)
+        self._reported = _Totals()
         self._missed = {target: (0, cut) for target, cut in cuts}
 
     def read(self, model: ChannelBase, now_s: float, cuts: Iterable[tuple[str, int]]) -> Iterator[LinkUsage]:
         """Yield the sender's usage since the last call, then that of each hearer."""
         model.settle(now_s)
         channel, source = self._channel, self._source
-        totals = (
+        totals = _Totals(
             model.frames.get(source, 0),
             model.bytes_on_air.get(source, 0),
             model.data_bytes.get(source, 0),
@@ -140,8 +172,8 @@ class ChannelMeter:
         )
         before = self._reported
         self._reported = totals
-        frames, on_air, data, airtime_s, dropped = map(sub, totals, before)
-        airtime_s = round(airtime_s, 9)
+        new = totals.since(before)
+        airtime_s = round(new.airtime_s, 9)
         peak = model.take_queue_peak_bytes(source) or UNSET
         addressed = model.addressed_bytes.pop(source, {}) if self._addressed else None
         addressed_data = model.addressed_data_bytes.pop(source, None) if addressed else None
@@ -150,16 +182,16 @@ class ChannelMeter:
                 channel,
                 source,
                 "*",
-                frames=frames,
-                bytes_on_air=on_air,
-                data_bytes=data,
+                frames=new.frames,
+                bytes_on_air=new.bytes_on_air,
+                data_bytes=new.data_bytes,
                 airtime_s=airtime_s,
-                queue_dropped=dropped,
+                queue_dropped=new.queue_dropped,
                 queue_bytes_max=peak,
                 addressed_bytes=UNSET if addressed is None else addressed,
                 addressed_data_bytes=addressed_data or UNSET,
             )
-        windows_s = self._since(source, model.windows_s.get(source, 0.0))
+        windows_s = self._new_received_s(source, model.windows_s.get(source, 0.0))
         if windows_s:
             yield LinkUsage(channel, source, source, received_s=windows_s)
         for target, cut_total in cuts:
@@ -169,7 +201,7 @@ class ChannelMeter:
             cut = cut_total - cut_before
             received_s = 0.0 if self._overheard else airtime_s
             if target in self._sleepers:
-                received_s = self._since(target, model.addressed_s(source, target))
+                received_s = self._new_received_s(target, model.addressed_s(source, target))
             if received_s or lost or cut:
                 self._missed[target] = (lost_total, cut_total)
                 yield LinkUsage(channel, source, target, received_s=received_s, lost=lost, cut=cut)
@@ -177,9 +209,9 @@ class ChannelMeter:
             for bystander in self._bystanders:
                 yield LinkUsage(channel, source, bystander, received_s=airtime_s)
 
-    def _since(self, hearer: str, total_s: float) -> float:
-        before_s = self._addressed_s.get(hearer, 0.0)
+    def _new_received_s(self, hearer: str, total_s: float) -> float:
+        before_s = self._received_s.get(hearer, 0.0)
         if total_s == before_s:
             return 0.0
-        self._addressed_s[hearer] = total_s
+        self._received_s[hearer] = total_s
         return round(total_s - before_s, 9)
