@@ -157,6 +157,8 @@ def powered(
     is_measured = wakeup_mc is not None if device.sleep else "awake_ma" in power_overrides
     is_stated = _capacity_j(settings, volts) is not None
     saves_energy = device.sleep is not None or _last(settings, "listen_ratio", 1.0) < 1
+    # A study of lifetime draws each panel's shade evenly between 0 and this setting. A run takes the mean.
+    mean_shade_ratio = defaults.shade_ratio / 2
     power = Power(
         board=replace(_at_battery(profile.board, volts, converter_ratio), **power_overrides),
         radios=tuple(radios),
@@ -170,7 +172,7 @@ def powered(
         wakeup_mc=wakeup_mc if device.sleep else None,
         unmetered=tuple(sorted(set(without_figures.values()))) if battery_j and not is_measured else (),
         media_without_figures=tuple(sorted(without_figures)),
-        shaded_panel_w=panel_w * (1.0 - _last(settings, "shade_ratio", defaults.shade_ratio / 2)),
+        shaded_panel_w=panel_w * (1.0 - _last(settings, "shade_ratio", mean_shade_ratio)),
     )
     connect_s = power.connect_s if power.sleeps else 0.0
     return replace(device, power=power, connect_s=connect_s)
@@ -249,7 +251,12 @@ def _at_battery(part: _Part, volts: float, converter_ratio: float | None) -> _Pa
 def _listen_ratio(
     device: Device, role: Role, name: str, use: RadioUse, explicit_ratio: float | None
 ) -> float:
-    """The share of its idle time for which a radio listens while the device is awake."""
+    """The share of its idle time for which a radio listens while the device is awake.
+
+    The energy account uses this ratio. A radio saves power as its profile says only if it has a reason and is
+    able to: a device on mains power and an access point always listen. So does a sleeper in the short time
+    for which it is awake, unless it has a modem or is of class A.
+    """
     radio = radio_profiles()[name]
     if device.sleep:
         if use.class_a_if_sleeping:
@@ -266,7 +273,12 @@ def _listen_ratio(
 
 
 def _main_radio(uses: Mapping[str, RadioUse], given_ratio: float | None) -> Radio | None:
-    """The radio that listens most, with the currents of its profile."""
+    """The radio that listens most, with the currents of its profile.
+
+    This is `Device.radio`. Its `listen_ratio` decides whether the device overhears frames for others
+    (`underlay.access.link_usage`). Unlike `_listen_ratio`, it ignores the device's supply and sleep. For
+    example, on mains power a radio whose profile says 0.01 has 0.01 here, and 1.0 in the energy account.
+    """
     radios = []
     for name, use in sorted(uses.items()):
         radio = radio_profiles()[name].radio
