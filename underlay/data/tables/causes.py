@@ -19,7 +19,11 @@ _Cause = dict[tuple[str, ...], Diagnostic]
 
 
 def once_per_cause(diagnostics: Iterable[Diagnostic]) -> list[Diagnostic]:
-    """Merge diagnostics whose subject is their file. Different findings in one file stay apart."""
+    """Merge diagnostics whose subject is their file. Different findings in one file stay apart.
+
+    The rule is that a cause has at most one diagnostic of each file. For example, a.csv has two truncated
+    rows with a diagnostic each, and b.csv has one. That gives a cause in both files, and another in a.csv.
+    """
     causes: list[_Cause] = []
     by_remedy: dict[tuple[str, str, str], list[_Cause]] = {}
     by_text: dict[tuple[str, str, str, str], _Cause] = {}
@@ -29,7 +33,7 @@ def once_per_cause(diagnostics: Iterable[Diagnostic]) -> list[Diagnostic]:
         similar = by_remedy.setdefault(remedy, [])
         cause = by_text.get(text)
         # Take the cause that has this very text, or else the first one that this file does not have yet.
-        if cause is None or cause.get(diagnostic.subjects, diagnostic) != diagnostic:
+        if cause is None or _has_other_finding(cause, diagnostic):
             cause = next((other for other in similar if diagnostic.subjects not in other), None)
         if cause is None:
             cause = {}
@@ -38,6 +42,11 @@ def once_per_cause(diagnostics: Iterable[Diagnostic]) -> list[Diagnostic]:
         cause[diagnostic.subjects] = diagnostic
         by_text[text] = cause
     return list(map(_merged, causes))
+
+
+def _has_other_finding(cause: _Cause, diagnostic: Diagnostic) -> bool:
+    """Whether the cause already has a different diagnostic of the same file."""
+    return diagnostic.subjects in cause and cause[diagnostic.subjects] != diagnostic
 
 
 def _merged(cause: _Cause) -> Diagnostic:
