@@ -23,7 +23,7 @@ SINKS = ("sink", "sink2")
 CONFIG = ShareConfig(SINKS, shards=2, beat_s=0.5, timeout_s=2.0, hold_s=5.0)
 WIRE = LinkSpec(rate_kbps=100_000.0, delay_ms=1.0)
 CAM = next(f"cam{n}" for n in range(9) if preference(shard_of(f"cam{n}", 2), SINKS)[0] == "sink")
-"""Of the first one's shards."""
+"""A device whose shard belongs to the gateway `sink` while both gateways are up."""
 END_S = 40.0
 
 Fed = dict[float, Iterable[int]]
@@ -177,13 +177,14 @@ def test_unreadable_input_is_forwarded_and_acknowledged() -> None:
         assert node.unreadable == 1
 
 
-def test_when_one_dies_the_other_goes_on_in_order_before_anything_has_waited_long() -> None:
+def test_second_gateway_takes_over_in_order_within_the_timeout() -> None:
+    """`sink` crashes at 5.1 s. `sink2` keeps each later reading within the timeout and two heartbeats."""
     fed: Fed = {1.0 + 0.25 * n: [n] for n in range(40)}
     run = Run(fed, fed, (5.1, Crash("sink")))
     kept = run.kept_at("sink2")
-    lost_s = [kept[n] - (1.0 + 0.25 * n) for n in range(18, 40)]
+    delays_s = [kept[n] - (1.0 + 0.25 * n) for n in range(18, 40)]
     assert list(kept) == sorted(kept)
-    assert max(lost_s) <= CONFIG.timeout_s + 2 * CONFIG.beat_s < CONFIG.hold_s
+    assert max(delays_s) <= CONFIG.timeout_s + 2 * CONFIG.beat_s < CONFIG.hold_s
     assert set(run.told_at("sink2")) == set(range(40))
 
 

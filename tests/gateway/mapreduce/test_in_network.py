@@ -82,7 +82,7 @@ def world_of(text: str) -> World:
 
 
 def combined(text: str, kind: str, payloads: Sequence[bytes]) -> tuple[int, list[tuple[Any, Any]]]:
-    """How many of a device's own observations its rows are of, and these."""
+    """Give the sink's node one observation for each payload. Returns the count of records, and the rows."""
     world = world_of(text)
     for sequence, payload in enumerate(payloads):
         observation = Observation(ObservationId("cam1", sequence), kind, 0.0, 0.0, payload)

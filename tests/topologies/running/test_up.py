@@ -20,6 +20,7 @@ from tests.topologies.running.live_system import (
     COMMAND,
     PATIENCE_S,
     SPEC,
+    Up,
     await_,
     descendants,
     output,
@@ -38,46 +39,66 @@ def await_output(wanted: str, *command: str) -> None:
 
 @pytest.mark.timeout(180)
 @pytest.mark.needs("mosquitto_sub", "dig", "redis-cli", "curl")
-def test_everybodys_tools_reach_it_a_crash_is_seen_and_nothing_is_left(tmp_path: Path) -> None:
+def test_a_live_star_serves_standard_clients_through_crashes(tmp_path: Path) -> None:
+    """The checks share one network, because it is slow to start."""
     with up(tmp_path, "-a", "star") as system:
         with system.http() as http:
-            await_(lambda: http.get("/readyz").status_code == 200)
-            await_(lambda: len(http.get("/api/v1/devices").json()) == 4)
-            await_(lambda: http.get("/api/v1/devices/cam1/photograph/latest.jpg").status_code == 200)
-            shown = json.loads(output("curl", "-sSf", f"{http.base_url}/api/v1/state"))
-            assert {device["name"] for device in shown["devices"]} >= {"cam1", "hub", "sink", "store1"}
-            await_(lambda: any(link["bytes_per_s"] for link in http.get("/api/v1/network").json()["links"]))
-
-            line = output(
-                "mosquitto_sub", "-p", str(system.port("mqtt")), "-t", "birdhouse/+/+", "-C", "1", "-F", "%t"
-            )
-            assert re.fullmatch(r"birdhouse/cam\d/\w+\n", line)
-            for transport in ("+notcp", "+tcp"):
-                ip = control.status(system.run)["devices"]["cam1"]["ip"]
-                server = ("@127.0.0.1", "-p", str(system.port("dns")))
-                await_output(ip, "dig", "+short", transport, *server, "cam1.birdhouse.test")
-            for n in range(20):
-                host = f"redis-store{1 + n % 3}"
-                await_output("OK", "redis-cli", "-c", "-p", str(system.port(host)), "SET", f"k{n}", str(n))
-
-            with RedisCluster(host="127.0.0.1", port=system.port("redis-store1")) as redis:
-                assert [redis.get(f"k{n}") for n in range(20)] == [b"%d" % n for n in range(20)]
-                assert {node.host for node in redis.get_nodes()} == {"127.0.0.1"}
-                http.post("/api/v1/faults", json={"fault": "crash", "device": "store3"}).raise_for_status()
-                await_(lambda: not _state(http, "store3")["up"])
-                await_(lambda: _served(redis))
-                assert http.post("/api/v1/faults", json={"fault": "crash", "device": "x"}).status_code == 409
-            control.inject(Crash("cam2"), system.run)
-            await_(lambda: not _state(http, "cam2")["up"])
-            before = _state(http, "cam2")["kept"]
-            control.inject(Restart("cam2"), system.run)
-            await_(lambda: _state(http, "cam2")["kept"] > before)
-            shards = Path(control.status(system.run)["folder"]) / "shards"
-            assert [shard.name for shard in shards.glob("2-cam2.*")] == ["2-cam2.jsonl"], "one, and bounded"
+            _check_http(http)
+            _check_mqtt(system)
+            _check_dns(system)
+            _check_redis_survives_a_crash(system, http)
+            _check_a_restarted_camera_delivers(system, http)
         system.process.send_signal(signal.SIGINT)
         assert system.process.wait(PATIENCE_S) == 130
     assert not (state_directory() / system.run).exists()
     assert not (tmp_path / "runs").exists()
+
+
+def _check_http(http: httpx.Client) -> None:
+    await_(lambda: http.get("/readyz").status_code == 200)
+    await_(lambda: len(http.get("/api/v1/devices").json()) == 4)
+    await_(lambda: http.get("/api/v1/devices/cam1/photograph/latest.jpg").status_code == 200)
+    shown = json.loads(output("curl", "-sSf", f"{http.base_url}/api/v1/state"))
+    assert {device["name"] for device in shown["devices"]} >= {"cam1", "hub", "sink", "store1"}
+    await_(lambda: any(link["bytes_per_s"] for link in http.get("/api/v1/network").json()["links"]))
+
+
+def _check_mqtt(system: Up) -> None:
+    line = output(
+        "mosquitto_sub", "-p", str(system.port("mqtt")), "-t", "birdhouse/+/+", "-C", "1", "-F", "%t"
+    )
+    assert re.fullmatch(r"birdhouse/cam\d/\w+\n", line)
+
+
+def _check_dns(system: Up) -> None:
+    for transport in ("+notcp", "+tcp"):
+        ip = control.status(system.run)["devices"]["cam1"]["ip"]
+        server = ("@127.0.0.1", "-p", str(system.port("dns")))
+        await_output(ip, "dig", "+short", transport, *server, "cam1.birdhouse.test")
+
+
+def _check_redis_survives_a_crash(system: Up, http: httpx.Client) -> None:
+    for n in range(20):
+        host = f"redis-store{1 + n % 3}"
+        await_output("OK", "redis-cli", "-c", "-p", str(system.port(host)), "SET", f"k{n}", str(n))
+
+    with RedisCluster(host="127.0.0.1", port=system.port("redis-store1")) as redis:
+        assert [redis.get(f"k{n}") for n in range(20)] == [b"%d" % n for n in range(20)]
+        assert {node.host for node in redis.get_nodes()} == {"127.0.0.1"}
+        http.post("/api/v1/faults", json={"fault": "crash", "device": "store3"}).raise_for_status()
+        await_(lambda: not _state(http, "store3")["up"])
+        await_(lambda: _served(redis))
+        assert http.post("/api/v1/faults", json={"fault": "crash", "device": "x"}).status_code == 409
+
+
+def _check_a_restarted_camera_delivers(system: Up, http: httpx.Client) -> None:
+    control.inject(Crash("cam2"), system.run)
+    await_(lambda: not _state(http, "cam2")["up"])
+    before = _state(http, "cam2")["kept"]
+    control.inject(Restart("cam2"), system.run)
+    await_(lambda: _state(http, "cam2")["kept"] > before)
+    shards = Path(control.status(system.run)["folder"]) / "shards"
+    assert [shard.name for shard in shards.glob("2-cam2.*")] == ["2-cam2.jsonl"], "one, and bounded"
 
 
 @pytest.mark.timeout(120)
