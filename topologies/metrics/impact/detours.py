@@ -1,6 +1,6 @@
 """Finds out how routes went around an outage, and whether a sensor had to forward for another.
 
-The paths are those of the ledger, which replays the recorded faults on the fabrics' own router. A detour
+`ledger.detours` finds each detour, by replaying the recorded faults on the fabrics' own router. Here it
 counts only if the trace confirms it: its hops carried frames, and observations arrived during the outage.
 """
 
@@ -16,8 +16,10 @@ from typing import NamedTuple
 
 from topologies.metrics.failures.outages import Outage
 from topologies.metrics.ledger.accounts import Accounts
+from topologies.metrics.ledger.detours import find_detour
 from topologies.metrics.ledger.outage_index import CUTTING_FAULTS
 from topologies.metrics.ledger.reachability import DevicePath
+from topologies.metrics.ledger.routes import Host, Leg
 from underlay.faults.verb import Pair
 
 
@@ -37,7 +39,7 @@ class Detours:
     def __init__(self, accounts: Accounts) -> None:
         self._trace = accounts.trace
         self._reachability = accounts.reachability
-        self._outage_index = accounts.outage_index
+        self._routes = accounts.routes
         self._convergence_s = accounts.routes.convergence_s
         self._architecture = accounts.journeys.architecture
 
@@ -53,13 +55,14 @@ class Detours:
             return  # Such a protocol does not follow routes.
         if outage.until(self._trace.manifest.duration_s) - outage.start_s <= self._convergence_s:
             return  # Routes never noticed it.
-        reachability = self._reachability
-        epoch = reachability.epoch(outage.start_s)
+        t_s = outage.start_s
         for source, target in self._ends_near(outage):
-            before = reachability.last_route(source, target, max(0, epoch - 1))
-            during = reachability.route(source, target, outage.start_s)
-            if not during or during == before or not self._is_on(outage, before):
+            legs = (Leg(Host(source), Host(target), answered=False),)
+            broken = self._routes.before(legs, t_s)
+            detour = find_detour(self._routes, legs, broken, outage)
+            if detour is None or detour is broken or outage not in broken.outages(t_s, t_s):
                 continue
+            before, during = broken.paths[0], detour.paths[0]
             for device in during:
                 self._ends_through[device][source, target] = None
             if not self._carried_frames(during) or not self._delivered_during(outage, source):
@@ -73,11 +76,6 @@ class Detours:
         if outage.kind == "partition":  # It also cuts hops between devices that it does not name.
             return list(self._healthy_paths)
         return list(dict.fromkeys(ends for device in outage.devices for ends in self._ends_through[device]))
-
-    def _is_on(self, outage: Outage, path: DevicePath) -> bool:
-        places: list[str | Pair] = [*path, *pairwise(path)]
-        t_s = outage.start_s
-        return any(outage in self._outage_index.at(place).during(t_s, t_s) for place in places)
 
     def _carried_frames(self, path: DevicePath) -> bool:
         """On a channel, the trace has only the sender of a frame."""

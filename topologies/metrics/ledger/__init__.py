@@ -13,7 +13,7 @@ summary stores.
   (`architectures`). `sleep` adds a sleeper's wait, and `flows` has the source's other observations.
 - Which outage blocked it? `blockages`. Which hop lost its frames, and why? `frame_loss`.
 - Was a gateway down when the others missed its frame? `gateway_outages`.
-- Did an outage send it along the detour that held it up? `rerouting`.
+- Which route replaced a broken one? `detours`. Was it that detour which held the pair up? `rerouting`.
 - Which outages does it count for, besides those of its reason? `blame`.
 - Which faults are behind an outage? `outage_origins`.
 - Which hosts and hops did it need? `routes`, from the paths in `reachability`.

@@ -11,16 +11,15 @@ A *flow* is all observations from the same source to the same subscriber (`flows
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from functools import cache
+from functools import cache, partial
 from math import inf
 
 from edge.mqtt.packets import BROKER
 from topologies.metrics.failures.outages import Outage
-from topologies.metrics.ledger.blockages import blocks
 from topologies.metrics.ledger.causes import Finding
+from topologies.metrics.ledger.detours import find_detour
 from topologies.metrics.ledger.flows import Case, Flow
 from topologies.metrics.ledger.journeys import Journeys
-from topologies.metrics.ledger.outage_index import NOT_FAULTS
 from topologies.metrics.ledger.routes import Leg, Route
 from underlay.faults.verb import Pair
 from underlay.support.intervals import Period, gaps, union
@@ -47,7 +46,7 @@ class Rerouting:
         self._journeys = journeys
         self._routes = journeys.routes
         self._usual = cache(self._find_usual)
-        self._detour = cache(self._find_detour)
+        self._detour = cache(partial(find_detour, self._routes))
         self._is_worse = cache(self._find_is_worse)
 
     def added_to(self, case: Case, finding: Finding) -> Finding:
@@ -74,11 +73,9 @@ class Rerouting:
         seen: set[Outage] = set()
         for route in routes:  # The list grows.
             for outage in route.outages(*period):
-                if outage in seen or outage.kind in NOT_FAULTS or not blocks(outage, route):
-                    continue
-                seen.add(outage)
-                detour = self._detour(legs, outage)
+                detour = None if outage in seen else self._detour(legs, route, outage)
                 if detour:
+                    seen.add(outage)
                     routes.append(detour)
                     yield outage, route, detour
 
@@ -87,11 +84,6 @@ class Rerouting:
         standby = {(device, BROKER) for device in self._journeys.architecture.brokers[1:]}
         used = (leg for leg in legs if standby.isdisjoint((leg.start[:2], leg.end[:2])))
         return self._routes.at(tuple(used), -inf)
-
-    def _find_detour(self, legs: tuple[Leg, ...], outage: Outage) -> Route | None:
-        if not self._routes.connected(legs, outage.start_s):
-            return None
-        return self._routes.after(legs, outage.start_s)
 
     def _find_is_worse(self, flow: Flow, usual: Route, broken: Route, subject: str) -> bool:
         """Compare with the time before the last such outage if possible, because recovery can take long."""

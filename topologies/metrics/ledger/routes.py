@@ -56,6 +56,7 @@ class Route:
         """`forward`, and the hops back where answers matter."""
         self._legs = list(legs)
         self.legs = tuple(leg for leg, _ in self._legs)
+        self.paths = tuple(path for _, path in self._legs)
         media = routes.reachability.media
         for leg, path in self._legs:
             self.hosts |= {host.device: host for host in (leg.start, leg.end)}
@@ -145,6 +146,10 @@ class Routes:
         """The routes that the routers used at these times, which lag behind the faults."""
         epoch = self.reachability.epoch
         return self._in_epochs(legs, tuple([epoch(t_s - self.convergence_s) for t_s in times_s]))
+
+    def before(self, legs: tuple[Leg, ...], t_s: float) -> Route:
+        """The route that had adapted to all changes of the network but the last one up to `t_s`."""
+        return self._in_epochs(legs, (max(0, self.reachability.epoch(t_s) - 1),))
 
     def after(self, legs: tuple[Leg, ...], t_s: float) -> Route:
         """The route once it has adapted to the faults up to `t_s`."""
