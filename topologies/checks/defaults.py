@@ -17,7 +17,7 @@ from underlay.paths.routes import Router
 
 DETOUR_RATIO, DETOUR_S_MIN = 4, 1.0
 """A backup link is too slow if an exchange exceeds both this multiple of the usual time and this minimum."""
-_TIMER_KEYS = {"star": "star.connect_timeout_s and star.keepalive_s", "caching": "caching.ack_timeout_s"}
+_TIMER_KEYS = {"star": ("connect_timeout_s", "keepalive_s"), "caching": ("ack_timeout_s",)}
 
 
 def unused_queues(experiment: Experiment) -> Iterator[Diagnostic]:
@@ -39,8 +39,12 @@ def slow_backup_link(experiment: Experiment) -> Iterator[Diagnostic]:
     The timers of star and caching follow the healthy routes, but a fault can move traffic elsewhere.
     """
     topology = experiment.topology
-    timer_keys = _TIMER_KEYS.get(experiment.architecture)
-    if not (timer_keys and experiment.faults):
+    unset_keys = [
+        f"{experiment.architecture}.{key}"
+        for key in _TIMER_KEYS.get(experiment.architecture, ())
+        if getattr(experiment.options, key) is None
+    ]
+    if not (unset_keys and experiment.faults):
         return
     network = topology.planned
     exchanges_s = {link.name: _exchange_s(link.forward) for link in network.links}
@@ -55,7 +59,7 @@ def slow_backup_link(experiment: Experiment) -> Iterator[Diagnostic]:
     slowest = max(exchanges_s, key=exchanges_s.__getitem__)
     if exchanges_s[slowest] > DETOUR_RATIO * usual_s:
         message = f"{experiment.architecture} may time out if a fault moves traffic to a slow backup link"
-        yield rules.SLOW_BACKUP_LINK(message, f"Set {timer_keys}.", subjects=[slowest])
+        yield rules.SLOW_BACKUP_LINK(message, f"Set {' and '.join(unset_keys)}.", subjects=[slowest])
 
 
 def idle_hosts(experiment: Experiment) -> Iterator[Diagnostic]:
