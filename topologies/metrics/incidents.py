@@ -90,13 +90,14 @@ def batteries(energy: EnergyUse, outages: Sequence[Outage], manifest: Manifest) 
     yield from _short_windows(energy, outages, manifest)
     emptied = {outage.subject for outage in outages if outage.detail == "empty-battery"}
     for name, device in energy.by_device.items():
-        if name in emptied or device.battery_is_stated is False:
+        # Only runs of 0.4.0 and older lack this field. Since then, a stated battery runs out.
+        if name in emptied or device.battery_is_stated is not None:
             continue
         if device.lifetime_s is not None and device.lifetime_s < duration_s:
             message = (
                 f"a battery would be empty after {seconds(device.lifetime_s)}, but its device kept running"
             )
-            hint = "Add a [[cascade]] with charge_ratio to shut it down."
+            hint = "Run the spec again: a stated battery now runs out."
             yield rules.BATTERY_EXCEEDED(message, hint, subjects=[name], magnitude=-device.lifetime_s)
 
 

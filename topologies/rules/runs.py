@@ -25,7 +25,9 @@ UNSENT_BACKLOG = Rule("unsent-backlog", "warning", "Bytes and energy include fra
 DEAD_LETTERS = Rule("dead-letters", "warning", "The gateway rejected observations permanently.")
 REPLICA_BEHIND = Rule("replica-behind", "warning", "Writes had not reached a live replica by the end.")
 PARTIAL_CYCLE = Rule("partial-cycle", "warning", "The run is too short to project battery life and data.")
-BATTERY_EXCEEDED = Rule("battery-exceeded", "warning", "A device used more energy than its battery holds.")
+BATTERY_EXCEEDED = Rule(
+    "battery-exceeded", "warning", "In a run of 0.4.0 or older, a device outlived its battery."
+)
 HOST_NOT_MEASURED = Rule("host-not-measured", "note", "A storage host was down when its data was measured.")
 DATA_LOST = Rule("data-lost", "note", "Storage lost observations, or a fault destroyed or corrupted a disk.")
 FAILED_DEVICES = Rule("failed-devices", "note", "Lists the devices that failed permanently in each run.")

@@ -203,10 +203,6 @@ def test_a_battery_runs_empty_when_the_summary_projects_it(tmp_path, monkeypatch
     assert started_faults(records) == [(pytest.approx(projected_s, abs=0.05), "empty-battery relay1")]
     assert started_faults(records) == started_faults(simulate(again))
     assert drained_s == pytest.approx(projected_s, rel=0.02)
-    assert ["battery-exceeded" in [d.code for d in summary.diagnostics] for summary in summaries] == [
-        True,
-        False,
-    ]
 
 
 def test_a_battery_rests_in_a_crash_drains_faster_under_load_and_is_recharged():

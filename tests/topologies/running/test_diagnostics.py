@@ -1,6 +1,7 @@
 """A run stores its diagnostics, and a command reports each of them once."""
 
 import json
+import re
 import tomllib
 
 import pytest
@@ -53,7 +54,20 @@ def test_the_texts_of_an_earlier_release_become_diagnostics(tmp_path, monkeypatc
     manifest["notes"], summary["health"]["warnings"] = ["old note"], ["old warning"]
     for path, stored in zip(paths, (manifest, summary), strict=True):
         del stored["diagnostics"]
-        path.write_text(json.dumps(stored))
+        path.write_text(re.sub(r'"battery_is_stated": \w+', '"battery_is_stated": null', json.dumps(stored)))
     messages = {diagnostic.code: diagnostic.message for diagnostic in topologies.load(tmp_path).diagnostics}
     assert (messages["legacy-note"], messages["legacy-warning"]) == ("old note", "old warning")
     assert "battery-exceeded" in messages
+
+
+def test_a_device_that_crashed_did_not_outlive_its_battery(tmp_path):
+    spec = {
+        "duration_s": 120,
+        "network": {"shape": "line", "birdhouses": 1, "relays": 0},
+        "sensor": [{"kind": "temperature", "period_s": 1}],
+        "device": [{"devices": "cam1", "battery_mah": 1}],
+        "fault": [{"kind": "crash", "device": "cam1", "at_s": 12}],
+    }
+    summary = topologies.run(spec, "unconfirmed", out=tmp_path, **QUICK).summary
+    assert 12 < summary.energy.lifetime_s < 120
+    assert "battery-exceeded" not in [diagnostic.code for diagnostic in summary.diagnostics]
