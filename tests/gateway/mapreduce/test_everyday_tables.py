@@ -1,10 +1,14 @@
 """Small tables with a misleading time, unit or direction, and results that were worked out by hand."""
 
+from datetime import UTC, datetime
+
 import pytest
 
 from gateway.mapreduce.api import job_runs
 from gateway.mapreduce.compute import map_attempt
 from gateway.mapreduce.data import keys
+from gateway.mapreduce.model.job import with_table
+from underlay.data.tables.ambiguity import Ambiguous
 from underlay.data.tables.detecting.styles import grouped
 from underlay.data.tables.opening.blocks import BLOCK_BYTES
 from underlay.data.tables.options import TableOptions
@@ -41,6 +45,41 @@ def test_only_other_instants_are_an_ambiguity(files, offset, warns):
     rows = ";".join(f"2024-03-05T10:{m}0Z,{m},2024-03-05T11:{m}0{offset},5{m}" for m in range(3))
     outcome = run("hourly", files(f"time,temperature,local,humidity;{rows}"))
     assert ("ambiguous-time" in warnings(outcome)) == warns
+
+
+def answers(job, paths, **parameters):
+    """The outcome of each choice that the job offers when it stops."""
+    with pytest.raises(Ambiguous) as stop:
+        run(job, paths, **parameters)
+    source = job_runs.source_of(job, parameters)
+    return [job_runs.run(with_table(source, choice.options), "local", paths) for choice in stop.value.choices]
+
+
+def hours(outcome):
+    return [datetime.fromisoformat(window).astimezone(UTC).hour for window in column(outcome, "window")]
+
+
+@pytest.mark.parametrize("header", ["time1,rain,time2,wind", 'Time,Rain,Time,"Wind, top (m/s)"'])
+def test_a_channel_with_its_own_times_stops_only_the_jobs_that_read_it(files, header):
+    paths = files(f"{header};2025-05-14T10:00Z,1,2025-05-14T14:00Z,7;2025-05-14T11:00Z,2,2025-05-14T15:00Z,8")
+    assert hours(run("hourly", paths, kind="rain")) == [10, 11]
+    results = [(hours(outcome), column(outcome, "mean")) for outcome in answers("hourly", paths, kind="*")]
+    assert results == [([10, 11], [1, 2]), ([14, 15], [7, 8]), ([10, 11, 10, 11], [1, 2, 7, 8])]
+
+
+def test_channels_with_equal_times_are_read_together(files):
+    paths = files("time1,rain,time2,wind;2025-05-14T10:00Z,1,2025-05-14T10:00Z,7")
+    assert column(run("hourly", paths, kind="*"), "mean") == [1, 7]
+
+
+def test_a_time_without_the_offset_of_the_others_stops_a_job(files):
+    paths = files("time,temperature;2025-05-14T10:00+02:00,10;2025-05-14T11:00,20")
+    assert [hours(outcome) for outcome in answers("hourly", paths)] == [[8, 9], [8, 11]]
+
+
+def test_a_time_without_a_zone_among_utc_times_is_utc(files):
+    paths = files("time,temperature;2025-05-14T10:00Z,10;2025-05-14T11:00,20")
+    assert hours(run("hourly", paths)) == [10, 11]
 
 
 @pytest.mark.parametrize("columnar", [False, True])

@@ -55,7 +55,7 @@ class Question(msgspec.Struct, frozen=True):
     is_clear: bool = False
     """Whether no other answer is plausible for these rows. Fewer rows might suggest a different answer."""
     columns: tuple[int, ...] = ()
-    """If only a few rows raise the question, the columns of values that it concerns. Empty means all."""
+    """The columns of values that the question concerns. Empty means all."""
 
 
 class Ambiguous(InputError):

@@ -145,6 +145,10 @@ def _error_of(question: Question, path: Path, layouts: Sequence[Layout]) -> Inpu
 
 
 def _affects(question: Question, layout: Layout, missed: MissedKeys, wanted: Wanted) -> bool:
+    if question.columns and layout.wide and wanted.is_complete:
+        read = columns_read(layout, wanted)
+        if read and read.isdisjoint(question.columns):
+            return False
     if question.about == "date":
         return wanted.needs_dates
     if question.about == "time":
@@ -153,10 +157,6 @@ def _affects(question: Question, layout: Layout, missed: MissedKeys, wanted: Wan
         return wanted.time and not wanted.ignores_times
     if question.about == "value":
         return "value" in wanted.attributes
-    if question.columns and layout.wide and wanted.is_complete:
-        read = columns_read(layout, wanted)
-        if read and read.isdisjoint(question.columns):
-            return False
     if missed == "add":
         return bool(question.likely)
     return missed in ("stop", "add-or-stop")

@@ -120,8 +120,8 @@ def assign(
         channel_clocks = list(table.channel_clocks(fields)) if table.wide and shape == "readings" else []
         rivals = table.rival_times()
         notes += channel_clocks or table.about_rival_times(rivals)
-        if not channel_clocks:  # no single column is right for all channels
-            layout = replace(layout, questions=(*layout.questions, *table.time_questions(rivals)))
+        questions = table.channel_questions(fields) if channel_clocks else table.time_questions(rivals)
+        layout = replace(layout, questions=(*layout.questions, *questions))
     layout = replace(layout, shape=shape, diagnostics=tuple(notes))
     layout = _with_roles(layout, table, fields, options, stem)
 
@@ -590,6 +590,35 @@ class _Table:
             problem = f"the time is {taken}, although {self._names[others[0]]!r} has other dates"
             option = shlex.quote(f"t_event={column_argument(self._names, others[:1])}")
             yield rules.TIME_COLUMN_GUESSED(problem, f"For those, use --columns {option}.")
+
+    def channel_questions(self, fields: Sequence[Field]) -> Iterator[Question]:
+        """Ask which channel to read if the time's heading recurs, as in `time1,rain,time2,wind`.
+
+        The readings of a layout have one time, so each channel must be read on its own.
+        """
+        time = self.time[0]
+        headings = [re.sub(r"[\W\d_]", "", name.lower()) for name in self._names]
+        clocks = [time]
+        for at in self.guessable:
+            cells = self._sample[at]
+            if at > time and headings[at] == headings[time] and has_dates(cells):
+                clocks.append(at)
+        choices = []
+        mistimed: list[int] = []
+        for clock, end in pairwise([*clocks, len(self._names)]):
+            channel = [field for field in fields if clock < field.at < end]
+            if not channel:
+                continue
+            kinds = ",".join(f"{field.name.replace(',', '')}={field.at + 1}" for field in channel)
+            options = TableOptions(columns=f"t_event={clock + 1},{kinds}")
+            choices.append(Choice(f"read only the values after the time in column {clock + 1}", options))
+            if not same_instants(self._sample[clock], self._sample[time]):
+                mistimed += [field.at for field in channel]
+        if mistimed:
+            options = TableOptions(columns=f"t_event={time + 1}")
+            choices.append(Choice(f"all values have the time in column {time + 1}", options))
+            problem = "the columns of values have different times"
+            yield Question("time column", problem, tuple(choices), columns=tuple(mistimed))
 
     def channel_clocks(self, fields: Sequence[Field]) -> Iterator[Diagnostic]:
         """Warn if there are more times between the columns of values, as with a clock for each channel."""
