@@ -5,7 +5,7 @@ A module has the name under which it is registered in `topologies.spec.options`.
 Start at `unconfirmed`, the simplest. It is a `Dissemination` that a node wraps, as a user's `protocol` is.
 `offload` is one too.
 `star`, `caching` and `gossip` place nodes of their own, and `program` places a user's commands.
-`caching_feeds` and `caching_legs` derive the timers of caching.
+`star_clients` derives the timers of star, and `caching_feeds` and `caching_legs` those of caching.
 """
 
 from __future__ import annotations
