@@ -6,7 +6,7 @@ similar speed. Each group has its own announcements and measures its own delays.
 
 Both timeouts of a group start at `graft_timeout_s`, and then follow the measured delays (`underlay.retry`).
 They are at least `TIMEOUT_S_MIN` and `exchange_s`, and at most `timeout_max_s`, unless the link needs more.
-`topologies.planning.architectures.gossip` forms the groups, and derives their settings from the links.
+`topologies.planning.architectures.gossip_media` forms the groups, and derives their settings from the links.
 """
 
 from __future__ import annotations

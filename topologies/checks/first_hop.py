@@ -76,7 +76,7 @@ def airtime(experiment: Experiment) -> Iterator[Diagnostic]:
 def fragment_loss(experiment: Experiment) -> Iterator[Diagnostic]:
     packet_bytes_max = PACKET_BYTES
     if isinstance(experiment.options, GossipOptions):
-        from topologies.planning.architectures.gossip import PART_HEADER_BYTES, part_sizes
+        from topologies.planning.architectures.gossip_media import PART_HEADER_BYTES, part_sizes
 
         packet_bytes_max = max(part_sizes(experiment.options, experiment).values()) + PART_HEADER_BYTES
     rates = sent_rates(experiment)

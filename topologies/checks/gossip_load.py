@@ -1,7 +1,7 @@
 """Estimates whether the links and channels can carry gossip.
 
 A *turn* is the time that a sender needs per control message, given its share of the medium and its duty cycle
-(`topologies.planning.architectures.gossip`).
+(`topologies.planning.architectures.gossip_media`).
 """
 
 from __future__ import annotations
@@ -12,16 +12,13 @@ from edge.gossip.config import ANNOUNCE_TURNS
 from edge.gossip.messages import IP_UDP_BYTES
 from edge.gossip.relay import Relay, rank
 from topologies.planning.airtime import airtime_s, observation_bytes
-from topologies.planning.architectures.gossip import (
+from topologies.planning.architectures.gossip import copy_after_s, overlay_of, peers_of, reach_of
+from topologies.planning.architectures.gossip_media import (
     PART_SIZES,
     batch_bytes_of,
     channel_turn_s,
-    copy_after_s,
     intervals,
     link_turns,
-    overlay_of,
-    peers_of,
-    reach_of,
 )
 from topologies.planning.experiment import Experiment
 from topologies.rules import capacity as rules

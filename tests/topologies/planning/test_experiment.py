@@ -13,7 +13,8 @@ from birdhouse.cli.experiments.catalogue import examples
 from edge.gossip.config import GossipConfig
 from tests.topologies.planning.plans import SMALL, changed, simulated
 from topologies.network.topology import build_topology
-from topologies.planning.architectures.gossip import channel_turn_s, deploy, intervals, part_sizes
+from topologies.planning.architectures.gossip import deploy
+from topologies.planning.architectures.gossip_media import channel_turn_s, intervals, part_sizes
 from topologies.planning.building import build_experiment
 from topologies.planning.experiment import Experiment
 from topologies.planning.plan import build_plan

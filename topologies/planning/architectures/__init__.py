@@ -6,6 +6,7 @@ Start at `unconfirmed`, the simplest. It is a `Dissemination` that a node wraps,
 `offload` is one too.
 `star`, `caching` and `gossip` place nodes of their own, and `program` places a user's commands.
 `star_clients` derives the timers of star, and `caching_feeds` and `caching_legs` those of caching.
+`gossip_media` derives the sizes and intervals of gossip.
 """
 
 from __future__ import annotations

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from topologies.faults.stated_batteries import stated_batteries
 from topologies.planning.airtime import observation_bytes
-from topologies.planning.architectures.gossip import PART_SIZES
+from topologies.planning.architectures.gossip_media import PART_SIZES
 from topologies.planning.experiment import Experiment
 from topologies.planning.sleep_state import resumption_works, reuses_connection
 from topologies.spec.architectures.gossip import GossipOptions

@@ -81,7 +81,7 @@ class Gossip(Architecture):
         return device not in self.trace.schedule.sleepers
 
     def _longest_turn_s(self) -> float:
-        """Estimate the longest turn from the manifest, as `topologies.planning.architectures.gossip` does.
+        """Estimate the longest turn from the manifest, as the planner's `gossip_media` does.
 
         A *turn* is the time in which each member of a channel can send one control frame. Under a duty
         cycle, it lasts at least for the frame and the pause after it.
