@@ -28,9 +28,9 @@ from topologies.spec.code import code_of
 from topologies.spec.graph import hops_from
 from topologies.spec.inputs import check_not_an_input
 from topologies.spec.model import Spec
+from topologies.spec.named_shapes import Custom
 from topologies.spec.options import PLAIN_LORAWAN
 from topologies.spec.reader import errors_in_file, parse_spec
-from topologies.spec.shapes import Custom
 from topologies.spec.stated import DefaultArchitectures
 from topologies.spec_source import AnySpec, Architectures, SpecSource, all_errors_of, source_of, title_of
 from underlay.diagnostics import grouped, texts

@@ -16,8 +16,9 @@ from topologies.rules import specs as rules
 from topologies.spec.graph import cut_off_by
 from topologies.spec.layout import Edge, Layout
 from topologies.spec.model import BackhaulLinks, LinkClass, RadioLinks, Spec
+from topologies.spec.named_shapes import Custom
 from topologies.spec.profiles import AUTO, link_profile
-from topologies.spec.shapes import Custom, GeneratedShape, Star, Tree
+from topologies.spec.shapes import GeneratedShape, Star, Tree
 from underlay.diagnostics import Diagnostic
 from underlay.network import Link, Network
 from underlay.paths.hops import first_media

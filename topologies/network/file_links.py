@@ -22,8 +22,8 @@ from topologies.spec.files.graph import counted, listed
 from topologies.spec.files.links import AsymmetricEdge
 from topologies.spec.layout import SINK, Edge, Provenance
 from topologies.spec.model import DeviceSettings, DownSettings, LinkClass, Links, LinkSettings, Spec
+from topologies.spec.named_shapes import NetworkFile
 from topologies.spec.profiles import AUTO, link_profile, link_profile_with_loss
-from topologies.spec.shapes import NetworkFile
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
 

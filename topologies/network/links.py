@@ -47,8 +47,8 @@ from topologies.spec.model import (
     LinkSettings,
     Spec,
 )
+from topologies.spec.named_shapes import Custom
 from topologies.spec.profiles import link_profile_with_loss
-from topologies.spec.shapes import Custom
 from topologies.spec.stated import ExistingEnds
 from underlay.errors import InputError
 from underlay.links.link import LOSS_KEYS, LinkSpec, without_replaced

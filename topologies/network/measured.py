@@ -14,8 +14,8 @@ from topologies.rules import specs as rules
 from topologies.spec.files.links import AsymmetricEdge
 from topologies.spec.layout import Edge, Sample
 from topologies.spec.model import ChannelSettings, LinkSettings, Spec
+from topologies.spec.named_shapes import NetworkFile
 from topologies.spec.profiles import link_profile
-from topologies.spec.shapes import NetworkFile
 from topologies.spec.tables.motion import SignalSettings
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError

@@ -27,7 +27,8 @@ from topologies.spec.files.links import links_of
 from topologies.spec.files.positions import Geography
 from topologies.spec.layout import Edge, Layout, Place, Provenance
 from topologies.spec.model import Spec
-from topologies.spec.shapes import Plain, on_circle
+from topologies.spec.named_shapes import Plain
+from topologies.spec.shape_base import on_circle
 from topologies.spec.validation.plain import check_host_names, hosts_of
 from underlay.diagnostics import Diagnostic, grouped
 from underlay.errors import InputError

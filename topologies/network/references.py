@@ -16,8 +16,8 @@ from topologies.network.roles import Roles
 from topologies.network.tier import check_retention
 from topologies.network.topology import device_names
 from topologies.spec.code import code_of
+from topologies.spec.named_shapes import Custom, NetworkFile
 from topologies.spec.profiles import AUTO, device_profile, disk_profile, link_profile
-from topologies.spec.shapes import Custom, NetworkFile
 from topologies.spec.validation.changes import STORE_KEYS
 from topologies.spec.validation.draft import Draft
 from topologies.spec.validation.fault_rules import FAULT_LISTS, TARGET_KEYS, check_fault_keys

@@ -20,7 +20,8 @@ from topologies.spec.files.sites.layout import SiteLayout
 from topologies.spec.graph import bottlenecks, hops_from
 from topologies.spec.layout import SINK, Attachment, Edge, Layout, Provenance
 from topologies.spec.model import Spec
-from topologies.spec.shapes import Custom, NetworkFile, Star, Tree
+from topologies.spec.named_shapes import Custom, NetworkFile
+from topologies.spec.shapes import Star, Tree
 from underlay.errors import InputError
 from underlay.network import Network
 

@@ -46,7 +46,9 @@ from topologies.rules import specs as rules
 from topologies.spec.graph import cut_off_by, hops_from, part_sizes
 from topologies.spec.layout import Attachment, Layout, Provenance
 from topologies.spec.model import Spec
-from topologies.spec.shapes import Geometric, NetworkFile, at_hub
+from topologies.spec.named_shapes import NetworkFile
+from topologies.spec.shape_base import at_hub
+from topologies.spec.shapes import Geometric
 from topologies.spec.validation.changes import host_count
 from topologies.spec.validation.fault_rules import fault_tables
 from topologies.spec.validation.timing import with_job_overtime

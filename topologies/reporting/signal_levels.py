@@ -21,9 +21,9 @@ from topologies.network.motion.reach import spreading_handicaps_db
 from topologies.network.motion.sampled_tracks import sampled_tracks_of
 from topologies.network.topology import Topology, build_topology
 from topologies.spec.inputs import digests, with_files, written_name
+from topologies.spec.named_shapes import NetworkFile
 from topologies.spec.network_copy import copy_name
 from topologies.spec.reader import errors_in_file, load_spec, open_spec, report_other_model
-from topologies.spec.shapes import NetworkFile
 from topologies.spec.tables.terrain import STORED_GROUND
 from underlay.errors import InputError
 from underlay.network import Channel

@@ -9,7 +9,8 @@ Start with `model`, which has the keys (re-exported here), and `reader`, which t
 - Why is a spec refused? `validation`, `limits`.
 - How long is a run without `duration_s`? `length`.
 - What may `--set` abbreviate? `shorthands`. Text such as "10m" is read by `underlay.durations`.
-- Which devices and edges does a network have? `shapes` or `files` make a `layout`. `graph` analyses it.
+- Which devices and edges does a network have? `shapes`, `named_shapes` or `files` make a `layout`.
+  `shape_base` attaches its sink, and `graph` analyses it.
 - Which devices and which hub does a `custom` network have? `own_names`.
 - Why does a job accept a name as the spec has it? `job_names`.
 - What are the figures of a link, radio, board or disk? `profiles`. Where is the sun? `sun`.

@@ -10,9 +10,9 @@ from msgspec.structs import replace
 from topologies.spec.layout import Edge
 from topologies.spec.length.outline import Outline
 from topologies.spec.model import Spec
+from topologies.spec.named_shapes import NetworkFile
 from topologies.spec.options import PLAIN_LORAWAN
 from topologies.spec.profiles import is_lorawan
-from topologies.spec.shapes import NetworkFile
 from topologies.spec.tables.protocols import offered
 from underlay.faults.services import SERVICES
 from underlay.network import CABLE_PROFILES

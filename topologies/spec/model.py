@@ -18,8 +18,9 @@ from edge.sensors.invented import Curve, Quantity
 from gateway.delivery.routing.config import Routing
 from topologies.rules import check_codes
 from topologies.spec.architectures.program import PROGRAM
+from topologies.spec.named_shapes import NetworkFile, Plain
 from topologies.spec.options import ARCHITECTURES
-from topologies.spec.shapes import AnyShape, NetworkFile, Plain, Tree
+from topologies.spec.shapes import AnyShape, Tree
 from topologies.spec.tables.clients import ChangeSettings, ClientSettings
 from topologies.spec.tables.faults import Cascade, Site
 from topologies.spec.tables.faults import FaultKind as FaultKind

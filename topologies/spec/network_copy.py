@@ -8,7 +8,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from topologies.spec.model import Spec
-from topologies.spec.shapes import NetworkFile
+from topologies.spec.named_shapes import NetworkFile
 from topologies.spec.tables.terrain import STORED_GROUND
 
 _PREFIX = "network-"

@@ -14,7 +14,8 @@ import msgspec
 from topologies.spec.files.names import device_names
 from topologies.spec.layout import HUB, SINK
 from topologies.spec.model import Spec
-from topologies.spec.shapes import Custom, matching, role_of
+from topologies.spec.named_shapes import Custom, matching
+from topologies.spec.shape_base import role_of
 from topologies.spec.values import Globs
 
 _GENERATED_BIRDHOUSE = re.compile(r"cam[\d*?]+")

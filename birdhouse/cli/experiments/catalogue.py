@@ -10,9 +10,10 @@ from pathlib import Path
 
 from topologies import examples_folder, quickstart
 from topologies.results import Row
+from topologies.spec.named_shapes import Plain
 from topologies.spec.options import VARIANTS
 from topologies.spec.profiles import device_profiles, disk_profiles, link_profiles
-from topologies.spec.shapes import SHAPES, Plain
+from topologies.spec.shapes import SHAPES
 from topologies.spec.tables.protocols import offered
 from underlay.faults.catalogue import KINDS, about
 

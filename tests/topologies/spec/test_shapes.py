@@ -15,19 +15,9 @@ from tests.topologies.spec.paths import two_disjoint_paths
 from topologies.network.topology import Topology, build_topology
 from topologies.spec.graph import hops_from
 from topologies.spec.model import ExplicitChannel, ExplicitLink, Links, RadioLinks, Spec
-from topologies.spec.shapes import (
-    SHAPES,
-    Custom,
-    GeneratedShape,
-    Geometric,
-    GraphML,
-    Grid,
-    Line,
-    Ring,
-    Shape,
-    Star,
-    Tree,
-)
+from topologies.spec.named_shapes import Custom, GraphML
+from topologies.spec.shape_base import Shape
+from topologies.spec.shapes import SHAPES, GeneratedShape, Geometric, Grid, Line, Ring, Star, Tree
 from underlay.errors import InputError
 
 COUNTS: dict[str, Any] = {"birdhouses": st.integers(1, 40), "relays": st.integers(0, 6)}

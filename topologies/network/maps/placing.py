@@ -14,7 +14,8 @@ from topologies.network.maps.geometry import Neighbours, Pair, Points, flaws, in
 from topologies.network.maps.stress import by_hop_counts
 from topologies.network.maps.trees import SpanningTree
 from topologies.spec.layout import Layout
-from topologies.spec.shapes import Custom, NetworkFile, Shape
+from topologies.spec.named_shapes import Custom, NetworkFile
+from topologies.spec.shape_base import Shape
 from underlay.network import Network
 
 _ROWS_MAX = 40

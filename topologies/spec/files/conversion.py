@@ -53,7 +53,7 @@ def to_layout(
     link_values: bool,
     survey: SurveySettings | None = None,
 ) -> Layout:
-    """Apply the keys of `shapes.NetworkFile` to `graph`, which is consumed. Raises InputError."""
+    """Apply the keys of `named_shapes.NetworkFile` to `graph`, which is consumed. Raises InputError."""
     import networkx as nx
 
     if not graph.nodes:

@@ -13,9 +13,9 @@ import msgspec
 
 from topologies.spec.limits import NAME_CHARACTERS_MAX
 from topologies.spec.model import LinkSettings, Spec
+from topologies.spec.named_shapes import Custom, Plain
 from topologies.spec.options import PLAIN
 from topologies.spec.own_names import links_the_sink, with_names
-from topologies.spec.shapes import Custom, Plain
 from underlay.errors import ErrorList, InputError
 
 HOSTS_MAX = 64

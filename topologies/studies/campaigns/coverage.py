@@ -20,7 +20,7 @@ import msgspec
 from topologies.faults.victims import candidates
 from topologies.running.grid import Point
 from topologies.spec.files.formats import read_content, split_script
-from topologies.spec.shapes import NetworkFile
+from topologies.spec.named_shapes import NetworkFile
 from topologies.studies.campaigns.design import NumberedGrid
 from topologies.studies.campaigns.journal import COVERAGE, RUNS, Journal, write_json
 from topologies.studies.campaigns.trial import Outcome
