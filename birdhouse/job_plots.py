@@ -11,7 +11,7 @@ from gateway.mapreduce.api.job_outputs import check_folder
 from gateway.mapreduce.api.job_runs import Outcome
 from gateway.mapreduce.compute.unit_watch import KEEP_THE_UNIT
 from gateway.mapreduce.loading.job_loading import load
-from gateway.mapreduce.model.operators import Grouping
+from gateway.mapreduce.model.grouping import Grouping
 from gateway.mapreduce.model.query import TIMED, VALUE
 from topologies.reporting.charts.images import format_of
 from underlay.diagnostics import report

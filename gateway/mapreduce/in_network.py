@@ -40,8 +40,9 @@ from gateway.mapreduce.data.records import Record
 from gateway.mapreduce.data.sorted_runs import Pair, frame
 from gateway.mapreduce.events import CombinedRows, NotCombined
 from gateway.mapreduce.loading.job_loading import load
+from gateway.mapreduce.model.grouping import Grouping
 from gateway.mapreduce.model.job import JobSource
-from gateway.mapreduce.model.operators import VALUE_BYTES_MAX, BadValue, Grouping
+from gateway.mapreduce.model.operators import VALUE_BYTES_MAX, BadValue
 from gateway.mapreduce.model.query import ATTRIBUTES, ONE, TIMED, VALUE, event, reading
 from underlay.messages import Message, Protocol
 from underlay.node import Address, Context, Node, Timer, address

@@ -42,7 +42,8 @@ from gateway.mapreduce.columnar.summary import DIGITS, Summary
 from gateway.mapreduce.data import keys
 from gateway.mapreduce.data.sorted_runs import Pair
 from gateway.mapreduce.inputs.splits import Selection
-from gateway.mapreduce.model.operators import Column, Field, Grouping, Operator
+from gateway.mapreduce.model.grouping import Column, Field, Grouping
+from gateway.mapreduce.model.operators import Operator
 from gateway.mapreduce.model.query import FILTERED, ONE, TIMED, VALUE, Getter, event, has_reading, reading
 
 _EXPONENT_MAX = 200

@@ -26,7 +26,8 @@ from gateway.mapreduce.aggregates.direction import may_name_direction
 from gateway.mapreduce.aggregates.exact import Exact
 from gateway.mapreduce.aggregates.moments import Moments
 from gateway.mapreduce.data.sorted_runs import Pair
-from gateway.mapreduce.model.operators import SPREAD, Column, Grouping, Operator, pack_row
+from gateway.mapreduce.model.grouping import SPREAD, Column, Grouping
+from gateway.mapreduce.model.operators import Operator, pack_row
 
 DIGIT_BITS = 32
 MEASURES: dict[type, tuple[str, ...]] = {

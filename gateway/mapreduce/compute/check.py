@@ -18,9 +18,9 @@ from gateway.mapreduce.aggregates.laws import violations
 from gateway.mapreduce.data import keys
 from gateway.mapreduce.data.records import AnyRecord
 from gateway.mapreduce.data.sorted_runs import Pair, grouped
+from gateway.mapreduce.model.grouping import Grouping
 from gateway.mapreduce.model.operators import (
     Functions,
-    Grouping,
     Mapper,
     Operator,
     UserCodeError,

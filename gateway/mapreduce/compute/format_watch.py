@@ -24,9 +24,9 @@ from gateway.mapreduce.inputs.splits import FileSplit
 from gateway.mapreduce.inputs.stored.lookups import Lookups
 from gateway.mapreduce.inputs.stored.stored_view import StoredView
 from gateway.mapreduce.model.directions import about_degrees
+from gateway.mapreduce.model.grouping import Grouping
 from gateway.mapreduce.model.interval_ends import follows_input, mixed_error
 from gateway.mapreduce.model.job import Job, JobSource
-from gateway.mapreduce.model.operators import Grouping
 from gateway.storage.import_records.tables import REMAINDER_KIND
 from underlay.data.rules import YEAR_GUESSED
 from underlay.data.tables.columns.event_logs import EVENT_KIND

@@ -25,8 +25,9 @@ from gateway.mapreduce.inference import JobTrials
 from gateway.mapreduce.inputs.payload_units import stated_unit, value_field
 from gateway.mapreduce.inputs.unit_evidence import UnitUse
 from gateway.mapreduce.loading.usage import fields_read_by
+from gateway.mapreduce.model.grouping import Grouping
 from gateway.mapreduce.model.job import Job
-from gateway.mapreduce.model.operators import Collector, Grouping
+from gateway.mapreduce.model.operators import Collector
 from gateway.mapreduce.model.outputs import hash_of, outputs_of
 from gateway.mapreduce.model.query import ATTRIBUTES, VALUE
 from underlay.data.tables.checking.units import heading_unit, units_as_read

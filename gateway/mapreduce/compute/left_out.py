@@ -23,8 +23,9 @@ from gateway.mapreduce.compute.requests import SAMPLES_MAX, BadRecord, Mapped, M
 from gateway.mapreduce.data.bad_rows_limit import BAD_ROWS_PARAMETER
 from gateway.mapreduce.data.errors import describe_error
 from gateway.mapreduce.inputs.splits import BadFile
+from gateway.mapreduce.model.grouping import Grouping
 from gateway.mapreduce.model.job import Job
-from gateway.mapreduce.model.operators import Grouping, UserCodeError
+from gateway.mapreduce.model.operators import UserCodeError
 from underlay.data.tables.parsing.missing_times import NO_TIME
 
 _NO_INDEX = -1

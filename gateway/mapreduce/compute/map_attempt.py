@@ -51,8 +51,9 @@ from gateway.mapreduce.inputs.stored.lookups import Lookups
 from gateway.mapreduce.inputs.stored.stored_view import StoredView
 from gateway.mapreduce.loading.usage import find_usage, wanted_of
 from gateway.mapreduce.model.getters import DeclaresUsage
+from gateway.mapreduce.model.grouping import Grouping
 from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, Job, target_units
-from gateway.mapreduce.model.operators import Collector, Grouping
+from gateway.mapreduce.model.operators import Collector
 from gateway.mapreduce.model.outputs import outputs_of
 from gateway.mapreduce.model.query import TIMED, VALUE, event, reading
 from gateway.storage.import_records.tables import REMAINDER_KIND, ImportedTable

@@ -29,8 +29,8 @@ from gateway.mapreduce.compute.requests import MapRequest
 from gateway.mapreduce.compute.scratch import Scratch
 from gateway.mapreduce.data.records import Record
 from gateway.mapreduce.inputs.splits import FileSplit, Selection, matcher
+from gateway.mapreduce.model.grouping import Field, Grouping
 from gateway.mapreduce.model.job import Job
-from gateway.mapreduce.model.operators import Field, Grouping
 from gateway.mapreduce.model.query import SEQUENCE, VALUE
 from underlay.data.tables.checking.profile import Coded, Hashes, Profile, hashed, text_hashes
 from underlay.data.tables.layout import Layout

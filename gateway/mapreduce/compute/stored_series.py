@@ -23,8 +23,8 @@ from gateway.mapreduce.columnar.batch import Batch
 from gateway.mapreduce.compute.profiling import RECORDS_MAX, series_of
 from gateway.mapreduce.data.records import AnyRecord, Record, Row, is_large_file
 from gateway.mapreduce.facts import FURTHER_SERIES, NO_VALUE
+from gateway.mapreduce.model.grouping import Field, Grouping
 from gateway.mapreduce.model.job import Job
-from gateway.mapreduce.model.operators import Field, Grouping
 from gateway.mapreduce.model.query import ATTRIBUTES, FILTERED, VALUE
 from gateway.observations.formats.values import times_in
 from gateway.observations.readings import JPEG_START, is_event, json_value, value_candidates

@@ -55,8 +55,9 @@ from gateway.mapreduce.inputs.splits import BadFile, FileSplit
 from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.loading.printing import printing_to_stderr
 from gateway.mapreduce.model.directions import noting_directions
+from gateway.mapreduce.model.grouping import Grouping
 from gateway.mapreduce.model.job import Job, JobSource
-from gateway.mapreduce.model.operators import BadValue, Grouping, UserCodeError
+from gateway.mapreduce.model.operators import BadValue, UserCodeError
 from underlay.data.database import connect
 from underlay.kernel.system import limit_memory
 

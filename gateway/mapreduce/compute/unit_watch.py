@@ -47,9 +47,10 @@ from gateway.mapreduce.inputs.units import (
 from gateway.mapreduce.loading.usage import find_usage, wanted_of
 from gateway.mapreduce.model.directions import expects_radians, for_radians, is_direction, names_radians
 from gateway.mapreduce.model.getters import DeclaresUsage, may_read_payloads
+from gateway.mapreduce.model.grouping import Column, Field, Grouping
 from gateway.mapreduce.model.job import Job, JobSource, unit_rule
 from gateway.mapreduce.model.joining import NearestJoin
-from gateway.mapreduce.model.operators import Collector, Column, Field, Functions, Grouping
+from gateway.mapreduce.model.operators import Collector, Functions
 from gateway.mapreduce.model.query import ATTRIBUTES, TIMED, VALUE
 from underlay.data.meaning import names_a_unit
 from underlay.data.tables.checking.units import heading_unit, units_as_read

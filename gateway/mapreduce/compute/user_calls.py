@@ -6,7 +6,8 @@ from copy import copy
 
 from gateway.mapreduce.inputs.stored.lookups import Lookups
 from gateway.mapreduce.model.getters import has_user_code
-from gateway.mapreduce.model.operators import Collector, Grouping, Operator
+from gateway.mapreduce.model.grouping import Grouping
+from gateway.mapreduce.model.operators import Collector, Operator
 
 
 def watched_collector(operator: Operator, lookups: Lookups) -> Collector:

@@ -39,8 +39,8 @@ from gateway.mapreduce.inputs.splits import (
 )
 from gateway.mapreduce.loading.job_input import expected_input, usage_of
 from gateway.mapreduce.loading.job_loading import load
+from gateway.mapreduce.model.grouping import Grouping
 from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, JobSource
-from gateway.mapreduce.model.operators import Grouping
 from gateway.mapreduce.model.query import ATTRIBUTES
 from gateway.mapreduce.output.copies import COUNT_ALL, COUNT_ONCE
 from underlay.data.tables.ambiguity import Choice

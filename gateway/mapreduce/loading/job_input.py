@@ -24,6 +24,7 @@ from gateway.mapreduce.loading.job_loading import (
 from gateway.mapreduce.loading.job_modules import own_size_bytes
 from gateway.mapreduce.loading.usage import find_usage, wanted_of
 from gateway.mapreduce.model.getters import Usage
+from gateway.mapreduce.model.grouping import Field, Grouping
 from gateway.mapreduce.model.job import (
     IMPORTED_PARAMETER,
     SAME_INSTANT_PARAMETER,
@@ -32,7 +33,6 @@ from gateway.mapreduce.model.job import (
     JobSource,
     is_count,
 )
-from gateway.mapreduce.model.operators import Field, Grouping
 from gateway.storage.import_records.tables import ImportedTable
 from underlay.data.tables.options import MissedKeys, TableOptions
 

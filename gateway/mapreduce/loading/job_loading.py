@@ -32,6 +32,7 @@ from gateway.mapreduce.loading.job_imports import builtins_for
 from gateway.mapreduce.loading.job_modules import own_size_bytes
 from gateway.mapreduce.loading.printing import printing_to_stderr
 from gateway.mapreduce.loading.usage import find_usage, wanted_of
+from gateway.mapreduce.model.grouping import Grouping, lag_of
 from gateway.mapreduce.model.interval_ends import (
     DATES,
     NO_LENGTH,
@@ -54,7 +55,6 @@ from gateway.mapreduce.model.job import (
     unit_rule,
     with_bounds,
 )
-from gateway.mapreduce.model.operators import Grouping, lag_of
 from underlay.data.tables.options import TableOptions
 from underlay.errors import suggestion
 from underlay.support.bounded import BoundedMap

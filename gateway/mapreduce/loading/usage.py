@@ -42,8 +42,9 @@ from gateway.mapreduce.model.getters import (
     unwrapped,
     user_functions,
 )
+from gateway.mapreduce.model.grouping import Field, Grouping
 from gateway.mapreduce.model.job import IMPORTED_PARAMETER, Job, JobSource, is_count
-from gateway.mapreduce.model.operators import Field, Functions, Grouping, Operator
+from gateway.mapreduce.model.operators import Functions, Operator
 from underlay.data.tables.columns.views import Wanted
 
 _COUNTING = (Count, Distinct, TopK)

@@ -21,8 +21,9 @@ from gateway.mapreduce.aggregates.direction import MeanOfRadians, may_name_direc
 from gateway.mapreduce.data import keys
 from gateway.mapreduce.data.sorted_runs import Pair
 from gateway.mapreduce.inputs.units import UnitReport
+from gateway.mapreduce.model.grouping import SPREAD, Grouping
 from gateway.mapreduce.model.job import Job, JobSource
-from gateway.mapreduce.model.operators import SPREAD, Grouping, pack_value, unpack_value
+from gateway.mapreduce.model.operators import pack_value, unpack_value
 from underlay.diagnostics import Diagnostic
 
 _DIRECTION = re.compile(

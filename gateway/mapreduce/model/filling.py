@@ -28,14 +28,8 @@ from gateway.mapreduce.aggregates.windows import EARLIER, LATER, Windows
 from gateway.mapreduce.data import keys
 from gateway.mapreduce.data.sorted_runs import Pair
 from gateway.mapreduce.facts import Tally
-from gateway.mapreduce.model.operators import (
-    IN_RADIANS,
-    LAST_READINGS,
-    SPREAD,
-    BadValue,
-    pack_value,
-    unpack_value,
-)
+from gateway.mapreduce.model.grouping import IN_RADIANS, LAST_READINGS, SPREAD
+from gateway.mapreduce.model.operators import BadValue, pack_value, unpack_value
 
 METHODS = ("empty", "previous", "last", "linear")
 GAP_WINDOWS_MAX = 1_000_000

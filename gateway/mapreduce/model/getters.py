@@ -9,8 +9,9 @@ from types import FunctionType
 from typing import Protocol, runtime_checkable
 
 from gateway.mapreduce.inputs.splits import Selection
+from gateway.mapreduce.model.grouping import Field, Grouping
 from gateway.mapreduce.model.joining import NearestJoin, Side
-from gateway.mapreduce.model.operators import Field, Functions, Grouping, Operator
+from gateway.mapreduce.model.operators import Functions, Operator
 
 _BUILDERS = (f"{__package__}.query", f"{__package__}.operators")
 

@@ -10,8 +10,8 @@ from msgspec.structs import replace
 
 from gateway.mapreduce.aggregates import Integral, Sum
 from gateway.mapreduce.inputs.splits import BadFile
+from gateway.mapreduce.model.grouping import Grouping
 from gateway.mapreduce.model.job import Job, stated_selection, with_windows
-from gateway.mapreduce.model.operators import Grouping
 
 _INSTANT_S = 2.0**-10
 """A power of two, so that subtracting it from a time is exact."""

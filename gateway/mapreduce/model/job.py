@@ -20,17 +20,9 @@ from gateway.mapreduce.inputs.stored.stored_view import stored_kind
 from gateway.mapreduce.inputs.units import AS_WRITTEN, UNIT_RULE_PARAMETER, UNIT_RULES, Conversions
 from gateway.mapreduce.model.filling import Filling
 from gateway.mapreduce.model.getters import may_read_payloads
+from gateway.mapreduce.model.grouping import Field, Grouping, lag_of
 from gateway.mapreduce.model.joining import NearestJoin
-from gateway.mapreduce.model.operators import (
-    Combiner,
-    Field,
-    Functions,
-    Grouping,
-    Mapper,
-    Operator,
-    Reducer,
-    lag_of,
-)
+from gateway.mapreduce.model.operators import Combiner, Functions, Mapper, Operator, Reducer
 from gateway.observations.formats.full_kinds import ANY_SHORTENED
 from underlay.data.meaning import unit_name
 from underlay.data.tables.options import TableOptions

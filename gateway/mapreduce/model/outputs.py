@@ -8,7 +8,8 @@ from typing import Any
 from xxhash import xxh3_64_intdigest
 
 from gateway.mapreduce.data.records import Record
-from gateway.mapreduce.model.operators import Functions, Grouping, Operator
+from gateway.mapreduce.model.grouping import Grouping
+from gateway.mapreduce.model.operators import Functions, Operator
 
 _PAIRS_MAX = 32
 """The most pairs that are examined for one record. A mapper may emit more pairs for a larger value."""

@@ -44,17 +44,10 @@ from gateway.mapreduce.data.counters import report_misuse
 from gateway.mapreduce.inputs.splits import Selection
 from gateway.mapreduce.model.directions import is_direction, names_radians
 from gateway.mapreduce.model.filling import Filling, fill_method, partition_by_series
+from gateway.mapreduce.model.grouping import Column, Field, Grouping, key_getter
 from gateway.mapreduce.model.job import REDUCES, Job, stated_selection, with_bounds, with_windows
 from gateway.mapreduce.model.joining import DIRECTIONS, NearestJoin, Side
-from gateway.mapreduce.model.operators import (
-    Column,
-    Combiner,
-    Field,
-    Grouping,
-    Mapper,
-    Reducer,
-    key_getter,
-)
+from gateway.mapreduce.model.operators import Combiner, Mapper, Reducer
 from gateway.observations.readings import value_candidates
 from underlay.data.meaning import STATES
 from underlay.data.tables.options import TableOptions

@@ -14,8 +14,8 @@ from gateway import rules
 from gateway.mapreduce.compute.findings import Findings
 from gateway.mapreduce.inputs.splits import FileSplit
 from gateway.mapreduce.loading.job_loading import load
+from gateway.mapreduce.model.grouping import Grouping
 from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, JobSource
-from gateway.mapreduce.model.operators import Grouping
 from underlay.data.tables.ambiguity import Choice
 from underlay.data.tables.survey import about_duplicates
 from underlay.diagnostics import Diagnostic

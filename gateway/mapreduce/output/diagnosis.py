@@ -25,9 +25,9 @@ from gateway.mapreduce.jobs import WINDOWED
 from gateway.mapreduce.loading.job_input import expected_input, usage_of
 from gateway.mapreduce.loading.job_loading import is_added_bound, load, takes_parameter
 from gateway.mapreduce.loading.usage import wanted_of
+from gateway.mapreduce.model.grouping import Field, Grouping
 from gateway.mapreduce.model.job import JobSource
 from gateway.mapreduce.model.joining import NearestJoin
-from gateway.mapreduce.model.operators import Field, Grouping
 from gateway.mapreduce.model.query import SEQUENCE
 from gateway.mapreduce.output.input_rules import check_input
 from gateway.mapreduce.output.results import Result

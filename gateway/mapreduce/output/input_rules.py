@@ -21,9 +21,9 @@ from gateway.mapreduce.loading.job_input import usage_of
 from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.loading.usage import wanted_of
 from gateway.mapreduce.model.getters import Usage, getters_of
+from gateway.mapreduce.model.grouping import Grouping
 from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, Job, JobSource
 from gateway.mapreduce.model.joining import NearestJoin
-from gateway.mapreduce.model.operators import Grouping
 from gateway.mapreduce.model.query import event, is_event
 from gateway.mapreduce.output.codes import check_codes
 from gateway.mapreduce.output.copies import about_copies

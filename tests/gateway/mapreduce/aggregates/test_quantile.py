@@ -11,7 +11,7 @@ from gateway.mapreduce.aggregates import Quantile, Unsuitable, ordered
 from gateway.mapreduce.aggregates.quantile_sketch import QuantileSketch
 from gateway.mapreduce.compute import map_attempt
 from gateway.mapreduce.executors.local import run_local
-from gateway.mapreduce.model import operators
+from gateway.mapreduce.model import grouping
 from gateway.mapreduce.model.job import JobSource
 
 
@@ -61,7 +61,7 @@ def test_add_many_rejects_what_add_rejects(value):
 def test_a_state_beyond_the_size_limit_travels_in_pieces(tmp_path, monkeypatch, columnar_bytes):
     monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", columnar_bytes)
     monkeypatch.setattr(ordered, "BLOCK_POINTS", 10)
-    monkeypatch.setattr(operators, "STATES_BYTES_MAX", 200)
+    monkeypatch.setattr(grouping, "STATES_BYTES_MAX", 200)
     path, values = tmp_path / "a.csv", clustered(100)
     lines = (f"a,pressure,{n},{value}\n" for n, value in enumerate(values))
     path.write_text("device,kind,t_event,value\n" + "".join(lines))

@@ -287,7 +287,7 @@ def test_an_invalid_job_is_rejected_at_submission(text: str, problem: str) -> No
     ],
 )
 def test_a_job_that_fails_says_where_and_leaves_nothing(text: str, problem: str, monkeypatch) -> None:
-    monkeypatch.setattr("gateway.mapreduce.model.operators.STATES_BYTES_MAX", 48 * 1024)
+    monkeypatch.setattr("gateway.mapreduce.model.grouping.STATES_BYTES_MAX", 48 * 1024)
     scene = Scene()
     scene.store(observations(9, devices=4, each=20))
     job = scene.submit(JobSource("bad", "bad.py", IMPORT + text))
