@@ -3,6 +3,7 @@
 Start with `tasks`, whose arguments and outcomes are in `requests`.
 
 - How does a map task run? `map_attempt`. It reads through `files` and `text`, and writes `map_output`.
+- Is its input large enough to read by columns, and how much memory may it use? `input_size`.
 - Where does it run? `isolation` prepares its process, and `scratch` holds its files.
 - Which records does a task leave out? `left_out`.
 - Do the records that all tasks left out fail the job? `bad_records`.

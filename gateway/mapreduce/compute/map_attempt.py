@@ -28,6 +28,7 @@ from gateway.mapreduce.columnar.summary import Summarizer, Summary
 from gateway.mapreduce.compute.check import Sample
 from gateway.mapreduce.compute.files import OnSkipped, place_of, records_of_file
 from gateway.mapreduce.compute.format_watch import with_format_facts
+from gateway.mapreduce.compute.input_size import budget_of, database_mb, is_worth_columns
 from gateway.mapreduce.compute.job_globals import JobGlobals
 from gateway.mapreduce.compute.left_out import BadValue, LeftOut, TooManyBadRecords
 from gateway.mapreduce.compute.map_output import MapOutput
@@ -44,7 +45,6 @@ from gateway.mapreduce.data.records import AnyRecord, Record
 from gateway.mapreduce.facts import Facts
 from gateway.mapreduce.inputs.payload_units import Converter, unit_in_name
 from gateway.mapreduce.inputs.same_instant import distinct
-from gateway.mapreduce.inputs.split_file import unpacks_to
 from gateway.mapreduce.inputs.splits import FOLLOWING, TABLES, FileSplit, Selection
 from gateway.mapreduce.inputs.stored.imported_columns import RowView
 from gateway.mapreduce.inputs.stored.lookups import Lookups
@@ -60,8 +60,6 @@ from gateway.storage.import_records.tables import REMAINDER_KIND, ImportedTable
 from underlay.data.database import connect, has_duckdb
 from underlay.kernel.system import extra_memory
 
-COLUMNAR_BYTES_MIN: float = 1 << 17
-"""A smaller input takes less time row by row than DuckDB needs to start."""
 NOTICE_BYTES_MIN = 1 << 19
 """The slow path is not reported for a smaller input, on which it takes a fraction of a second."""
 _TIME_S_MAX = 253_402_300_800
@@ -499,46 +497,11 @@ def input_obstacle(given: str | FileSplit) -> str:
     return obstacle(given)
 
 
-def is_worth_columns(given: str | FileSplit, scratch: Scratch) -> bool:
-    """Whether the input is large enough to read by columns.
-
-    Always false in the simulation (scratch in memory), whose traces must not depend on what is installed.
-    """
-    if scratch.path("") is None:
-        return False
-    if isinstance(given, str):
-        with scratch.reading(given) as file:
-            return unpacks_to(file, 2 * COLUMNAR_BYTES_MIN)  # twice the size of a row of CSV
-    return is_large_enough(given)
-
-
-def is_large_enough(split: FileSplit) -> bool:
-    """Whether DuckDB reads a split faster than the row reader."""
-    return sum(file.size * _expansion(file) for file in split.files) >= COLUMNAR_BYTES_MIN
-
-
-def budget_of(order: MapRequest, job: Job) -> int:
-    return min(order.budget_bytes, (job.memory_mb << 20) // 6)
-
-
-def database_mb(job: Job) -> int:
-    return max(128, job.memory_mb // 2)
-
-
 def _has_stored_readings(split: str | FileSplit) -> bool:
     """Whether the input comes from the store, directly or through a gateway's export."""
     if isinstance(split, str):
         return True
     return any(file.layout.native for file in split.files if file.layout)
-
-
-def _expansion(split: FileSplit) -> int:
-    """About how many bytes of text a byte of the file may stand for."""
-    if split.layout and split.layout.container == "parquet":
-        return 100
-    if split.layout and split.layout.packing:
-        return 8
-    return 1
 
 
 def _file_bytes(split: FileSplit) -> int:

@@ -26,14 +26,9 @@ import msgspec
 from gateway.mapreduce.aggregates import Unsuitable
 from gateway.mapreduce.columnar.scan import Wanted, scan
 from gateway.mapreduce.columnar.states import has_columnar_states, key_ranges
+from gateway.mapreduce.compute.input_size import budget_of, is_worth_columns
 from gateway.mapreduce.compute.isolation import tune_memory
-from gateway.mapreduce.compute.map_attempt import (
-    MapAttempt,
-    budget_of,
-    input_obstacle,
-    is_worth_columns,
-    profiled,
-)
+from gateway.mapreduce.compute.map_attempt import MapAttempt, input_obstacle, profiled
 from gateway.mapreduce.compute.map_output import merged_runs
 from gateway.mapreduce.compute.profiling import profiling
 from gateway.mapreduce.compute.requests import (

@@ -21,7 +21,8 @@ from edge.observation import Observation, ObservationId
 from gateway.mapreduce.columnar.batch import Batch, Texts, Values
 from gateway.mapreduce.columnar.scan import Wanted, scan
 from gateway.mapreduce.compute.files import SEQUENCE_FIELD, records_by_line
-from gateway.mapreduce.compute.map_attempt import input_obstacle, is_large_enough
+from gateway.mapreduce.compute.input_size import is_large_enough
+from gateway.mapreduce.compute.map_attempt import input_obstacle
 from gateway.mapreduce.compute.profiling import RECORDS_MAX, batch_of, bits_of
 from gateway.mapreduce.data.records import Record, Row
 from gateway.mapreduce.inputs.row_kinds import as_written

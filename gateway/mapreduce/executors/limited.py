@@ -24,8 +24,8 @@ from typing import Any, TypeVar
 from gateway.mapreduce.columnar.grouping import is_vectorizable
 from gateway.mapreduce.compute.bad_records import ERROR_BY_CAUSE, MapTally, refusal_of
 from gateway.mapreduce.compute.files import place_of, records_of_file
+from gateway.mapreduce.compute.input_size import COLUMNAR_BYTES_MIN
 from gateway.mapreduce.compute.isolation import tune_memory
-from gateway.mapreduce.compute.map_attempt import COLUMNAR_BYTES_MIN
 from gateway.mapreduce.compute.scratch import Scratch, read_progress
 from gateway.mapreduce.compute.tasks import Mapped, MapRequest, Reduced, ReduceRequest
 from gateway.mapreduce.data.errors import JobFailed

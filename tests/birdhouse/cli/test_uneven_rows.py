@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from gateway.mapreduce.compute import map_attempt
+from gateway.mapreduce.compute import input_size
 from tests.birdhouse.cli.table_readers import COUNT_JOB, READERS, count_in, read
 from tests.launcher import invoke
 from underlay.data.tables.detecting.row_widths import longer_widths
@@ -44,7 +44,7 @@ def test_regularly_longer_rows_are_read_but_not_lines_that_ran_together(reader):
 def test_each_column_has_the_values_of_the_rows_that_reach_it(
     monkeypatch, columnar_bytes_min, column, expected
 ):
-    monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", columnar_bytes_min)
+    monkeypatch.setattr(input_size, "COLUMNAR_BYTES_MIN", columnar_bytes_min)
     write_station()
     options = ["--set", "window=1d", "--columns", f"t_event=1,{column}", "--format", "csv"]
     result = invoke(["job", "run", "hourly", "--input", "logs", *options])

@@ -12,7 +12,7 @@ import pytest
 
 from gateway.mapreduce import JobSource
 from gateway.mapreduce.api.job_sql import run_sql
-from gateway.mapreduce.compute import map_attempt
+from gateway.mapreduce.compute import input_size
 from gateway.mapreduce.compute.files import records_of_file
 from gateway.mapreduce.duplicates import comparison, passes, prefixes
 from gateway.mapreduce.duplicates.planning import mark_copies
@@ -86,7 +86,7 @@ def test_generated_exports_give_their_union(seed, header, tmp_path, monkeypatch)
     rng = Random(seed)
     monkeypatch.setattr(comparison, "_ENTRIES_MAX", 50)
     if seed % 4 == 0:
-        monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", 0)
+        monkeypatch.setattr(input_size, "COLUMNAR_BYTES_MIN", 0)
     if seed % 5 == 1:
         monkeypatch.setattr(passes, "SPLIT_BYTES", 300)
     parts = exports(rng, header)
@@ -111,7 +111,7 @@ def test_aggregates_mappers_workers_and_sql_get_the_union(header, tmp_path, monk
     query = "select (select count(*) from source), count(*) from readings"
     assert run_sql(query, paths, TableOptions()).result.table().rows == ((len(log), expected.total()),)
 
-    monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", 0)
+    monkeypatch.setattr(input_size, "COLUMNAR_BYTES_MIN", 0)
     grouping = JobSource("j", "j.py", f"{IMPORT}job = Observations().key('value').aggregate(n=Count())")
     assert {value: row["n"] for (value,), row in run_local(grouping, paths).rows()} == expected
 

@@ -8,7 +8,7 @@ import pytest
 from gateway.imports.client.checking import InputFiles
 from gateway.mapreduce.api import job_sql
 from gateway.mapreduce.api.job_runs import run
-from gateway.mapreduce.compute import map_attempt
+from gateway.mapreduce.compute import input_size
 from gateway.mapreduce.compute.stored_series import StoredSeries
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.model.job import JobSource, with_table
@@ -55,7 +55,7 @@ def job_by_row(kind, column, **options):
 
 def job_by_column(kind, column, **options):
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", 0)
+        patch.setattr(input_size, "COLUMNAR_BYTES_MIN", 0)
         return job_by_row(kind, column, **options)
 
 
@@ -148,7 +148,7 @@ def test_other_columns_bring_no_question_and_no_note(route):
 @pytest.mark.parametrize("columns", [("wind", "co2"), ("co2", "wind")])
 @pytest.mark.parametrize("others", [440, 1100], ids=["far from the others", "among its like"])
 def test_each_column_of_a_job_can_bring_the_question(others, columns, threshold, monkeypatch):
-    monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", threshold)
+    monkeypatch.setattr(input_size, "COLUMNAR_BYTES_MIN", threshold)
     co2 = [999, *[420] * 5000, others]
     written(wide("wind,co2", [f"{n % 7},{cell}" for n, cell in enumerate(co2)]))
     sums = ", ".join(f"{name}=({name!r}, Sum())" for name in columns)

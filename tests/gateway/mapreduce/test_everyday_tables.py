@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 import pytest
 
 from gateway.mapreduce.api import job_runs
-from gateway.mapreduce.compute import map_attempt
+from gateway.mapreduce.compute import input_size
 from gateway.mapreduce.data import keys
 from gateway.mapreduce.model.job import with_table
 from underlay.data.tables.ambiguity import Ambiguous
@@ -88,7 +88,7 @@ def test_a_time_without_a_zone_among_utc_times_is_utc(files):
 )
 def test_a_plain_mean_of_directions_stays_where_it_is_right(files, monkeypatch, columnar, fill, means):
     if columnar:
-        monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", 0)
+        monkeypatch.setattr(input_size, "COLUMNAR_BYTES_MIN", 0)
     degrees = {"00:00": 200, "00:30": 220, "02:00": 350, "02:30": 10}
     rows = ";".join(f"2025-05-01T{clock}Z,{value},{value}" for clock, value in degrees.items())
     outcome = run("resample", files(f"time,wind_direction,wind_speed;{rows}"), fill=fill)
@@ -111,7 +111,7 @@ def test_readings_of_other_windows_count_for_a_direction(
     files, monkeypatch, columnar, job, parameters, means
 ):
     if columnar:
-        monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", 0)
+        monkeypatch.setattr(input_size, "COLUMNAR_BYTES_MIN", 0)
     degrees = {"00:00": 200, "00:30": 220, "02:00": 240, "02:30": 260, "04:30": 10, "05:15": 30, "05:20": 30}
     rows = ";".join(f"2025-05-01T{clock}Z,{value}" for clock, value in degrees.items())
     outcome = run(job, files(f"time,wind_direction;{rows}"), **parameters)

@@ -6,7 +6,7 @@ import pytest
 
 from gateway.imports.client.checking import InputFiles
 from gateway.mapreduce.api.job_sql import run_sql
-from gateway.mapreduce.compute import map_attempt
+from gateway.mapreduce.compute import input_size
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.output.diagnosis import diagnose
@@ -69,7 +69,7 @@ def test_all_routes_find_the_one_reading(path, kind, row_count, text, monkeypatc
         assert read(path, TableOptions(schema=stated)) == [(kind, AT_S, 2)]
     query = "select sum(value), (select count(*) from source) from readings"
     assert run_sql(query, [path], TableOptions()).result.table().rows == ((2, row_count),)
-    monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", 0)
+    monkeypatch.setattr(input_size, "COLUMNAR_BYTES_MIN", 0)
     (row,) = run_local(ready_made("hourly", {"kind": kind}), [path]).table().rows
     assert row[-4:] == (1, 2, 2, 2)
 

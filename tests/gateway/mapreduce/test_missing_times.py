@@ -2,7 +2,7 @@
 
 import pytest
 
-from gateway.mapreduce.compute import map_attempt
+from gateway.mapreduce.compute import input_size
 from tests.gateway.mapreduce.table_jobs import run, totals
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.series import layout_of
@@ -19,7 +19,7 @@ SUM = ("Observations().value('usage').key('device').aggregate(n=Count(), sum=Sum
 @pytest.fixture(params=["rows", "columns"])
 def reader(request, monkeypatch):
     if request.param == "columns":
-        monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", 0)
+        monkeypatch.setattr(input_size, "COLUMNAR_BYTES_MIN", 0)
 
 
 def files(folder, *texts):

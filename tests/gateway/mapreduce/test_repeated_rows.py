@@ -11,7 +11,7 @@ from gateway.mapreduce import JobSource
 from gateway.mapreduce.api import job_sql
 from gateway.mapreduce.api.job_runs import run, source_of
 from gateway.mapreduce.api.job_sql import run_sql
-from gateway.mapreduce.compute import findings, map_attempt
+from gateway.mapreduce.compute import findings, input_size
 from gateway.mapreduce.duplicates import planning
 from gateway.mapreduce.executors.local import run_local
 from tests.gateway.imports.client.list_store import Store, answer, written
@@ -113,7 +113,7 @@ def test_jobs_and_sql_count_each_row_once(files, monkeypatch):
     engine = Scene()
     engine.finished(submitted := engine.submit(MAPPER, *paths))
     assert dict(engine.result(submitted).rows())["rain"] == 10
-    monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", 0)
+    monkeypatch.setattr(input_size, "COLUMNAR_BYTES_MIN", 0)
     assert job("resample", SUM, paths) == 10
 
 
@@ -136,7 +136,7 @@ def test_an_import_stores_each_row_once(files, bytes_min, monkeypatch):
     "hours", [[*range(8), *range(7, 14)], [*range(13), 13, 12, 11]], ids=["one instant", "short and reversed"]
 )
 def test_a_regular_series_counts_each_instant_once(hours, bytes_min, monkeypatch):
-    monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", bytes_min)
+    monkeypatch.setattr(input_size, "COLUMNAR_BYTES_MIN", bytes_min)
     monkeypatch.setattr(usual_rows, "FILE_BYTES_MIN", bytes_min)
     paths = write({"a.csv": table("rain", *(f"{hour:02},{hour}" for hour in hours))})
     assert job("resample", SUM, paths) == 91
@@ -156,7 +156,7 @@ def test_dask_counts_a_repeated_stretch_once():
 
 @pytest.mark.parametrize("split_bytes", [3000, 1 << 20])
 def test_a_repeat_is_found_across_splits_and_summaries(split_bytes, monkeypatch):
-    monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", 0)
+    monkeypatch.setattr(input_size, "COLUMNAR_BYTES_MIN", 0)
     rows = [f"{1_750_000_000 + 600 * n},{n % 7}.5\n" for n in range(1000)]
     paths = write({"a.csv": "time,rain\n" + "".join(rows[:700] + rows[400:])})
     result = run_local(source_of("resample", SUM), paths, split_bytes=split_bytes)

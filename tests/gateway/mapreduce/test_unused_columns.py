@@ -7,7 +7,7 @@ import pytest
 
 from gateway.mapreduce import JobFailed
 from gateway.mapreduce.api import job_sql
-from gateway.mapreduce.compute import map_attempt
+from gateway.mapreduce.compute import input_size
 from tests.gateway.mapreduce.table_jobs import run, totals
 from topologies.rules import check_codes
 from underlay.data.tables.ambiguity import Ambiguous
@@ -61,7 +61,7 @@ def written(folder, columns):
 @pytest.fixture(params=["rows", "columns"])
 def reader(request, monkeypatch):
     if request.param == "columns":
-        monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", 0)
+        monkeypatch.setattr(input_size, "COLUMNAR_BYTES_MIN", 0)
 
 
 @pytest.mark.parametrize("heading", HEADINGS)
@@ -70,7 +70,7 @@ def test_an_unused_column_changes_nothing(tmp_path, monkeypatch, heading):
     for cells in random.sample(CELLS, 4):
         table = random.choice(list(TABLES.values()))
         job = random.choice(JOBS)
-        monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", random.choice([0, 1 << 30]))
+        monkeypatch.setattr(input_size, "COLUMNAR_BYTES_MIN", random.choice([0, 1 << 30]))
         columns = list(table.items())
         name = heading
         if "Unit" in table and "(" not in heading:  # without a unit of its own, `Unit` may describe it

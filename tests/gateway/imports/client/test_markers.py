@@ -8,7 +8,7 @@ import pytest
 from gateway.delivery.routing.routes import Route, Table
 from gateway.devices.registry import Registry
 from gateway.imports.client import usual_rows
-from gateway.mapreduce.compute import map_attempt
+from gateway.mapreduce.compute import input_size
 from gateway.mapreduce.compute.stored_series import StoredSeries
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.inputs.splits import BadFile
@@ -89,7 +89,7 @@ def assert_ends_with(rows, expected):
 )
 def test_a_file_its_import_and_their_export_agree(store, monkeypatch, table, jobs, by_columns):
     if by_columns:
-        monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", 0)
+        monkeypatch.setattr(input_size, "COLUMNAR_BYTES_MIN", 0)
         monkeypatch.setattr(usual_rows, "FILE_BYTES_MIN", 0)
     path = Path(written(table))
     store.add(path, missing=("-999",))

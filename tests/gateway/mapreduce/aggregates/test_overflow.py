@@ -15,7 +15,7 @@ from gateway.mapreduce.aggregates import (
     TimeWeightedMean,
     Variance,
 )
-from gateway.mapreduce.compute import map_attempt
+from gateway.mapreduce.compute import input_size
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.model.job import JobSource
 
@@ -60,7 +60,7 @@ def test_coverage_is_complete_although_the_difference_of_the_times_is_rounded():
 @pytest.fixture(params=[0, 1 << 30], ids=["by columns", "by rows"])
 def rows_of(request, tmp_path, monkeypatch):
     """Runs a query on (seconds, value) pairs of one device."""
-    monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", request.param)
+    monkeypatch.setattr(input_size, "COLUMNAR_BYTES_MIN", request.param)
 
     def run(query, readings):
         path = tmp_path / "a.csv"

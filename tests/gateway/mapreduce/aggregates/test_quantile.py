@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from gateway.mapreduce.aggregates import Quantile, Unsuitable, ordered
 from gateway.mapreduce.aggregates.quantile_sketch import QuantileSketch
-from gateway.mapreduce.compute import map_attempt
+from gateway.mapreduce.compute import input_size
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.model import grouping
 from gateway.mapreduce.model.job import JobSource
@@ -59,7 +59,7 @@ def test_add_many_rejects_what_add_rejects(value):
 @pytest.mark.integration
 @pytest.mark.parametrize("columnar_bytes", [0, 1 << 30], ids=["by columns", "by rows"])
 def test_a_state_beyond_the_size_limit_travels_in_pieces(tmp_path, monkeypatch, columnar_bytes):
-    monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", columnar_bytes)
+    monkeypatch.setattr(input_size, "COLUMNAR_BYTES_MIN", columnar_bytes)
     monkeypatch.setattr(ordered, "BLOCK_POINTS", 10)
     monkeypatch.setattr(grouping, "STATES_BYTES_MAX", 200)
     path, values = tmp_path / "a.csv", clustered(100)

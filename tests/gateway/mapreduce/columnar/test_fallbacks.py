@@ -9,7 +9,7 @@ import pytest
 
 from bench.mapreduce_commands import CASES, write_file
 from gateway.mapreduce import JobSource
-from gateway.mapreduce.compute import map_attempt, tasks
+from gateway.mapreduce.compute import input_size, map_attempt, tasks
 from gateway.mapreduce.compute.scratch import DiskScratch
 from gateway.mapreduce.duplicates.planning import plan_job
 from gateway.mapreduce.executors.local import run_local
@@ -35,7 +35,7 @@ def test_no_clean_row_falls_back_to_python(case, parameters, batch_rows, tmp_pat
     write_file(replace(CASES[case], devices=2, step_s=60), ROWS, path)
     source = JobSource("hourly", "hourly.py", ready_made("hourly").text, parameters)
     (split,) = plan_job(source, [path]).splits()
-    monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", 0)
+    monkeypatch.setattr(input_size, "COLUMNAR_BYTES_MIN", 0)
     for name in ("aggregated", "states_of"):
         monkeypatch.setattr(map_attempt, name, Mock(wraps=getattr(map_attempt, name)))
 
@@ -86,10 +86,10 @@ def test_no_missing_value_falls_back_to_python(table, selection, how, tmp_path, 
     path.write_text("\n".join(table(cell)) + "\n")
     parameters = {"how": how, **selection, TABLE_PARAMETER: '{"missing": ["-999"]}'}
     source = JobSource("resample", "resample.py", ready_made("resample").text, parameters)
-    monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", inf)
+    monkeypatch.setattr(input_size, "COLUMNAR_BYTES_MIN", inf)
     by_rows = run_local(source, [path])
 
-    monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", 0)
+    monkeypatch.setattr(input_size, "COLUMNAR_BYTES_MIN", 0)
     monkeypatch.delattr(map_attempt.MapAttempt, "_by_records")
     monkeypatch.delattr(map_attempt.MapAttempt, "_take_single")
     by_columns = run_local(source, [path])

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from gateway.mapreduce import JobSource
 from gateway.mapreduce.columnar import cells
 from gateway.mapreduce.columnar.scan import Wanted, scan
-from gateway.mapreduce.compute import left_out, map_attempt, tasks
+from gateway.mapreduce.compute import input_size, left_out, map_attempt, tasks
 from gateway.mapreduce.compute.files import records_of_file
 from gateway.mapreduce.compute.scratch import DiskScratch
 from gateway.mapreduce.inputs.splits import BadFile, FileGroup, FileSplit, Selection
@@ -171,7 +171,7 @@ def test_missing_values_give_the_same_result_on_both_paths(seed, case, database,
 def batch_rows_with_same_result(query, files, seed, tmp_path, monkeypatch):
     """Assert that a job has the same outcome on both paths, and return the number of rows in batches."""
     monkeypatch.setattr(left_out, "SAMPLES_MAX", 1000)
-    monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", inf)
+    monkeypatch.setattr(input_size, "COLUMNAR_BYTES_MIN", inf)
     expected = outcome(query, files, tmp_path / "rows")
 
     taken, aggregated = [], map_attempt.aggregated
@@ -181,7 +181,7 @@ def batch_rows_with_same_result(query, files, seed, tmp_path, monkeypatch):
         return aggregated(batch, *more)
 
     monkeypatch.setattr(map_attempt, "aggregated", counting)
-    monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", 0)
+    monkeypatch.setattr(input_size, "COLUMNAR_BYTES_MIN", 0)
     monkeypatch.delattr(map_attempt.MapAttempt, "_by_records")
     first, *others = files
     if others:

@@ -12,7 +12,7 @@ from gateway.mapreduce import JobFailed, JobSource, MinMax
 from gateway.mapreduce.columnar import grouping, states
 from gateway.mapreduce.columnar.batch import Batch, Texts, Values
 from gateway.mapreduce.columnar.scan import scan
-from gateway.mapreduce.compute import map_attempt, map_output, tasks
+from gateway.mapreduce.compute import input_size, map_attempt, map_output, tasks
 from gateway.mapreduce.compute.scratch import DiskScratch, MemoryScratch
 from gateway.mapreduce.data import keys
 from gateway.mapreduce.executors.local import run_local
@@ -57,7 +57,7 @@ MEAN = 'Observations().key("device").aggregate(m=Mean())'
 
 @pytest.fixture(autouse=True)
 def _any_size_counts(monkeypatch):
-    monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", 0)
+    monkeypatch.setattr(input_size, "COLUMNAR_BYTES_MIN", 0)
     monkeypatch.setattr(map_attempt, "NOTICE_BYTES_MIN", 0)
 
 

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from gateway.mapreduce import JobSource
 from gateway.mapreduce.columnar import summary
-from gateway.mapreduce.compute import examination, findings, map_attempt, tasks
+from gateway.mapreduce.compute import examination, findings, input_size, map_attempt, tasks
 from gateway.mapreduce.compute.scratch import DiskScratch
 from gateway.mapreduce.inputs.splits import FileGroup, FileSplit
 from tests.gateway.mapreduce.columnar.dirty_tables import NUMBERS, dirty_files
@@ -45,9 +45,9 @@ def compare(tmp_path, monkeypatch):
         write_profiles(source, splits, folder)
 
     def run(splits, query=HOURLY, budget_bytes=1 << 24):
-        monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", inf)
+        monkeypatch.setattr(input_size, "COLUMNAR_BYTES_MIN", inf)
         expected = outcome(query, splits, tmp_path / "rows", budget_bytes)
-        monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", 0)
+        monkeypatch.setattr(input_size, "COLUMNAR_BYTES_MIN", 0)
         monkeypatch.delattr(map_attempt.MapAttempt, "_by_records")
         assert outcome(query, splits, tmp_path / "columns", budget_bytes) == expected
         return sum(stayed), read_again

@@ -13,7 +13,7 @@ from edge.sensors.datasets import Measurement
 from gateway.mapreduce import JobSource
 from gateway.mapreduce.columnar.readings import Wanted
 from gateway.mapreduce.columnar.stored import scan_stored
-from gateway.mapreduce.compute import map_attempt
+from gateway.mapreduce.compute import input_size, map_attempt
 from gateway.mapreduce.compute.scratch import DiskScratch
 from gateway.mapreduce.compute.tasks import MapRequest, ReduceRequest, map_with_retries, reduce_task
 from gateway.mapreduce.inputs.split_file import framed, page_value
@@ -78,7 +78,7 @@ def test_noisy_packed_values_are_not_decoded_one_by_one(monkeypatch):
 def test_a_small_file_of_many_packed_readings_is_worth_columns(tmp_path):
     scratch = DiskScratch(tmp_path, isolated=False)
     scratch.append("split", split_of({"a": [encode(1.5)] * 9000}, "packed"))
-    assert map_attempt.is_worth_columns("split", scratch)
+    assert input_size.is_worth_columns("split", scratch)
 
 
 @pytest.mark.parametrize("form", FORMS)
@@ -101,7 +101,7 @@ def test_columns_give_the_result_of_records(job, tmp_path, monkeypatch):
     source = JobSource("j", "j.py", f"{IMPORT}job = {job}", {"input.unit.temperature": "°C"})
 
     def outcome(threshold, form):
-        monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", threshold)
+        monkeypatch.setattr(input_size, "COLUMNAR_BYTES_MIN", threshold)
         scratch = DiskScratch(tmp_path / str(threshold), isolated=False)
         scratch.append("split", split_of(SERIES, form))
         mapped = map_with_retries(MapRequest(source, "split", "m"), scratch)
@@ -120,7 +120,7 @@ def test_columns_give_the_result_of_records(job, tmp_path, monkeypatch):
 
 @pytest.fixture(params=[0, inf], ids=["columns", "records"])
 def over_store(request, tmp_path, monkeypatch):
-    monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", request.param)
+    monkeypatch.setattr(input_size, "COLUMNAR_BYTES_MIN", request.param)
 
     def run(name, parameters, **payloads):
         source, scratch = ready_made(name, parameters), DiskScratch(tmp_path, isolated=False)

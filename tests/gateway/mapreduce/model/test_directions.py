@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from gateway.mapreduce import JobFailed
-from gateway.mapreduce.compute import map_attempt
+from gateway.mapreduce.compute import input_size
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
@@ -81,7 +81,7 @@ def test_radians_across_north_get_no_plain_mean(tmp_path, heading, kind, angles,
 def test_hourly_takes_the_circular_mean_of_radians(tmp_path, monkeypatch, route, choice):
     monkeypatch.chdir(tmp_path)
     if route == "columns":
-        monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", 0)
+        monkeypatch.setattr(input_size, "COLUMNAR_BYTES_MIN", 0)
     readings = [("10:00", -3), ("10:10", -2), ("10:20", -1), ("12:00", 1)]
     rows = "".join(f"2025-05-01T{time}Z,{angle},1\n" for time, angle in readings)
     name = written(f"time,Wind Direction (rad),speed\n{rows}")
@@ -132,7 +132,7 @@ def test_linear_filling_takes_the_shorter_arc(tmp_path, name, unit, angles):
 def test_each_device_gets_the_mean_for_its_own_unit(tmp_path, monkeypatch, route, by, shape, choice):
     monkeypatch.chdir(tmp_path)
     if route == "columns":
-        monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", 0)
+        monkeypatch.setattr(input_size, "COLUMNAR_BYTES_MIN", 0)
     files = {}
     for device, unit, angles in [("a", "rad", (-1, -2)), ("b", "deg", (350, 20))]:
         for minute, angle in enumerate(angles):

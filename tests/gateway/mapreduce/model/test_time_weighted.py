@@ -9,7 +9,7 @@ import pytest
 
 from gateway.mapreduce import JobFailed, JobSource
 from gateway.mapreduce.aggregates import ordered
-from gateway.mapreduce.compute import map_attempt
+from gateway.mapreduce.compute import input_size
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.in_network import combinable
 from gateway.mapreduce.jobs import ready_made
@@ -188,7 +188,7 @@ def resampled(folder, changes, **parameters):
 @pytest.mark.parametrize("by_columns", [False, True])
 def test_known_answers(tmp_path, monkeypatch, changes, parameters, expected, by_columns):
     if by_columns:
-        monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", 0)
+        monkeypatch.setattr(input_size, "COLUMNAR_BYTES_MIN", 0)
     assert resampled(tmp_path, changes, **parameters) == expected
 
 
@@ -358,7 +358,7 @@ def test_any_splits_and_order_give_the_exact_result(seed, tmp_path, monkeypatch)
     whole = run_local(source, [written(tmp_path, sorted(readings))])
     assert list(whole.rows()) == expected
 
-    monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", 0)
+    monkeypatch.setattr(input_size, "COLUMNAR_BYTES_MIN", 0)
     monkeypatch.setattr(ordered, "BLOCK_POINTS", 3)
     monkeypatch.setattr(ordered, "MEMORY_POINTS_MAX", 4)
     rng.shuffle(readings)
@@ -414,7 +414,7 @@ def test_mistakes_are_named(query, problem):
 def test_times_that_end_intervals_equal_times_that_start_them(seed, tmp_path, monkeypatch):
     rng = Random(seed)
     if seed % 2:
-        monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", 0)
+        monkeypatch.setattr(input_size, "COLUMNAR_BYTES_MIN", 0)
     length_s = rng.choice([900, 1800, 3600])
     steps = sorted(rng.sample(range(100), 90))
     readings = [(MIDNIGHT_S + step * length_s, rng.randrange(99)) for step in steps]

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from gateway.imports.client.checking import InputFiles
 from gateway.mapreduce import JobFailed, JobSource
-from gateway.mapreduce.compute import findings, map_attempt
+from gateway.mapreduce.compute import findings, input_size
 from gateway.mapreduce.compute.examination import examine
 from gateway.mapreduce.compute.map_attempt import MapAttempt
 from gateway.mapreduce.executors.local import run_local
@@ -49,7 +49,7 @@ def warnings(source, *paths):
 @pytest.mark.parametrize("seed", range(3))
 def test_counts_are_those_of_a_plain_comparison_of_all_rows(seed, tmp_path, monkeypatch):
     monkeypatch.setattr(findings, "_POINTS_MAX", 100)
-    monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", 0)
+    monkeypatch.setattr(input_size, "COLUMNAR_BYTES_MIN", 0)
     rng = Random(seed)
     values = {"1": 1, "1.0": 1, "-0.0": 0, "0": 0, "-1": -1, "-2": -2, "2.5": 2.5, "": None}
     rows = [
@@ -227,7 +227,7 @@ def test_a_job_that_separates_the_series_itself_keeps_the_files_devices(cells, t
 
 def test_leaving_out_empty_values_keeps_the_path_by_column(tmp_path, monkeypatch):
     path = write(tmp_path / "a.csv", [*CLEAN, f"x,t,{START_S},", f"x,h,{START_S},"])
-    monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", 0)
+    monkeypatch.setattr(input_size, "COLUMNAR_BYTES_MIN", 0)
     monkeypatch.delattr(MapAttempt, "_by_records")
     assert run_local(ready_made("devices"), [path]).table().rows == (("t", 3000, 4),)
 
