@@ -112,7 +112,7 @@ class FrameLoss:
         slowed = self._filled_by_fault(hop, start_s, end_s)
         if slowed:
             return slowed
-        table = self._routes.resources.table_of(medium)
+        table = self._routes.resources.spec_keys.table_of(medium)
         keys = ("sensor.period_s", *channel_keys(table, "access"))
         if medium.loss_ratio:
             keys = (*keys, f"{self._pair_table(medium) or table}.loss_ratio")
@@ -155,7 +155,7 @@ class FrameLoss:
                     return by_fault(outage)
                 case Degrade(changes={"loss_ratio": ratio}), "" | "loss" if ratio > 2 * usual_ratio:
                     return by_fault(outage)
-        table = self._routes.resources.table_of(medium)
+        table = self._routes.resources.spec_keys.table_of(medium)
         keys = signal_keys(self._routes, medium)
         if medium.measured_loss:
             keys = ("network.file",)
@@ -298,7 +298,7 @@ def takes_capacity(fault: Degrade, medium: LinkInfo) -> bool:
 
 def signal_keys(routes: Routes, medium: LinkInfo) -> tuple[str, ...]:
     """The spec keys that would extend a medium's range."""
-    table = routes.resources.table_of(medium)
+    table = routes.resources.spec_keys.table_of(medium)
     if lorawan_factor(medium.profile):
         return channel_keys(table, "spreading_factors", "signal.tx_power_dbm")
     return channel_keys(table, "signal.tx_power_dbm")

@@ -281,7 +281,7 @@ class Journeys:
             size_bytes = 0  # A saturated link already claims the airtime, so count only the delay here.
         transit_s, slowest = route.transit(size_bytes)
         if slowest:
-            table = self.routes.resources.table_of(route.hops[slowest])
+            table = self.routes.resources.spec_keys.table_of(route.hops[slowest])
             yield DelayClaim(transit_s, on_hop("delay", slowest, f"{table}.delay_ms", f"{table}.rate_kbps"))
 
     def _fresh_clue(self, wait: Wait) -> Finding | None:

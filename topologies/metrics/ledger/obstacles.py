@@ -173,7 +173,7 @@ class Obstacles:
         }
         # A single burst can overflow the queue of an idle link, so saturation counts only before the drop.
         limit = self.limit(limits, floor(start_s) - 1, floor(end_s))
-        keys = (f"{resources.table_of(medium)}.queue_bytes",)
+        keys = (f"{resources.spec_keys.table_of(medium)}.queue_bytes",)
         sender, _ = hop
         saturation = limit.finding if limit else None
         return Finding("link-queue", sender, keys=keys, behind=saturation)
@@ -192,7 +192,7 @@ class Obstacles:
     def duty_cycle(self, cause: str, hop: Pair) -> Finding:
         """A finding that names the hop's sender and the keys of its duty cycle."""
         sender, _ = hop
-        table = self._routes.resources.table_of(self._routes.reachability.media[hop])
+        table = self._routes.resources.spec_keys.table_of(self._routes.reachability.media[hop])
         keys = f"{table}.duty_cycle_ratio", f"{table}.duty_cycle_period_s"
         return Finding(cause, sender, keys=keys, devices=(sender,))
 

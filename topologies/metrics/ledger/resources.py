@@ -26,7 +26,7 @@ Burst(start_s=4.0, end_s=4.25, work_s=0.25, has_waited=False)
 - What does a packet need? `of_hop` and `senders_at`.
 - How busy was it? `busy_s`, `at_limit`, `most_used` and `limits`.
 - What would the totals hide? `overspending` and `backlog_diagnostics`.
-- What can the user change? `relieving_keys` and `table_of`.
+- What can the user change? `relieving_keys`, with the names from `spec_keys`.
 """
 
 from __future__ import annotations
@@ -47,6 +47,7 @@ from topologies.metrics.failures.outages import Outage
 from topologies.metrics.ledger.airtime_budget import used_up
 from topologies.metrics.ledger.outage_index import OutageIndex
 from topologies.metrics.ledger.reachability import Reachability, spec_of
+from topologies.metrics.ledger.spec_keys import SpecKeys
 from topologies.metrics.ledger.totals import LIMIT_RATIO, Limit
 from topologies.metrics.records.trace_data import TraceData
 from topologies.metrics.records.usage_series import Series, UsageSeries
@@ -157,8 +158,7 @@ class Resources:
         self._trace = trace
         self._outage_index = outage_index
         self._reachability = reachability
-        self._tier = {device.name for device in trace.manifest.devices if device.role == "storage"}
-        self._birdhouses = set(trace.manifest.birdhouses)
+        self.spec_keys = SpecKeys(trace)
         self._media = {link.name: link for link in trace.manifest.links}
         self._medium_of: dict[Resource, LinkInfo] = {}
         self.tightened_by: defaultdict[Resource, list[Outage]] = defaultdict(list)
@@ -306,22 +306,10 @@ class Resources:
 
     def relieving_keys(self, resource: Resource) -> tuple[str, ...]:
         """The spec keys that would relieve a resource."""
-        clients = self._trace.schedule.clients
-        load_keys: list[str] = []
-        if self._trace.manifest.has_sensors or not clients:
-            load_keys.append("sensor.period_s")
-        for group in clients:
-            client_key = "client.count" if group.closed else "client.rate_per_s"
-            if client_key not in load_keys:
-                load_keys.append(client_key)
-        if resource.kind == "processor":
-            return ("device.cpu_share", *load_keys)
-        if resource.kind == "disk":
-            return ("device.disk", *load_keys)
-        key = "duty_cycle_ratio" if resource.kind == "duty-cycle" else "rate_kbps"
-        table = self.table_of(self._medium_of[resource])
+        if resource.kind in ("processor", "disk"):
+            return self.spec_keys.relieving_device(resource.kind)
         traffic_keys = self._background_keys.get(resource, {}).values()
-        return (*traffic_keys, f"{table}.{key}", *load_keys)
+        return (*traffic_keys, *self.spec_keys.relieving_medium(resource.kind, self._medium_of[resource]))
 
     def most_used(
         self, among: Collection[Resource], start_s: float, end_s: float
@@ -375,19 +363,6 @@ class Resources:
                 ratio = flow.rate_kbps / rate_kbps if flow.rate_kbps else 1.0
                 ratios.append(ratio)
         return sum(ratios)
-
-    def table_of(self, medium: LinkInfo) -> str:
-        """The table of the spec that sets a link or channel."""
-        table = self._trace.schedule.link_tables.get(medium.name)
-        if table:
-            return table
-        if medium.name in ("radio", "backhaul", "storage"):  # a whole class that is shared
-            return f"links.{medium.name}"
-        if not self._tier.isdisjoint((medium.a, medium.b)):
-            return "links.storage"
-        if self._birdhouses.isdisjoint((medium.a, medium.b)):
-            return "links.backhaul"
-        return "links.radio"
 
     def _demand_ratio(self, budget: Resource, start_s: int, stop_s: int) -> float:
         """The share of an airtime budget that the load between two times would need if it continued.

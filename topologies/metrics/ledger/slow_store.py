@@ -127,7 +127,7 @@ class SlowStore:
         wait_s = end_s - start_s
         if wait_s <= queued_s or 2 * length(within(writing, start_s, end_s)) < wait_s:
             return None
-        table = self._accounts.resources.table_of(self._stalls.slowest)
+        table = self._accounts.resources.spec_keys.table_of(self._stalls.slowest)
         keys = "gateway.batch_observations", "gateway.writes_max", f"{table}.delay_ms"
         return Finding("write-window", self._accounts.trace.manifest.sink, keys=keys)
 
@@ -158,7 +158,7 @@ class SlowStore:
             return loss
         media = self._accounts.reachability.media
         slowest = max(self._hops, key=lambda hop: media[hop].delay_ms)
-        key = f"{self._accounts.resources.table_of(media[slowest])}.delay_ms"
+        key = f"{self._accounts.resources.spec_keys.table_of(media[slowest])}.delay_ms"
         if end_s > until_s:
             return on_hop("delay", slowest, "deadline_s", key)
         return on_hop("slow-answers", slowest, key)

@@ -56,7 +56,7 @@ class Caching(Architecture):
         if slowest and paced_s > transit_s:
             if block_count <= min(window, fetches) or transit_s + route.round_trip_s > wait.seconds:
                 # Blame the link's delay: the round trip after the first block is needed with any window size.
-                table = self.routes.resources.table_of(route.hops[slowest])
+                table = self.routes.resources.spec_keys.table_of(route.hops[slowest])
                 finding = on_hop("delay", slowest, f"{table}.delay_ms")
             elif window == 1:
                 finding = Finding("round-trips", case.source)
