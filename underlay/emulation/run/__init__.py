@@ -13,6 +13,7 @@ Start at `fabric`, which starts the `supervisor` and waits for its `messages`.
 - Who may write to its folder? `program_access`, `ownership`
 - How do users connect to a live network, and how is its owner recognised? `control`, `forwarding`
 - How does a device reach a service of the user's? `outward`
+- Who starts those relays, and Mininet's command line? `user_access`
 - How does a real board join? `spare_interfaces`, `lending`, `board_router`
 - How does a run keep time on a busy machine? `priority`
 - Which files does a run have, and who removes what it leaves? `layout`, `cleanup`

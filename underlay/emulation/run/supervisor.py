@@ -13,7 +13,6 @@ from __future__ import annotations
 import os
 import signal
 import socket
-import sys
 import traceback
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
@@ -25,7 +24,7 @@ from typing import Any
 import msgspec
 
 from underlay.emulation.ether.lag import beyond_repair, summarize
-from underlay.emulation.mininet import tcp_timers, upstream
+from underlay.emulation.mininet import tcp_timers
 from underlay.emulation.mininet.default_congestion import allow_choice
 from underlay.emulation.mininet.net import Network
 from underlay.emulation.mininet.unnumbered import (
@@ -41,7 +40,7 @@ from underlay.emulation.run.board_router import BoardRouter
 from underlay.emulation.run.cleanup import Journal
 from underlay.emulation.run.control import Answer, ControlServer, Request, namespaces_of
 from underlay.emulation.run.failures import Failures
-from underlay.emulation.run.forwarding import PortForward, forward
+from underlay.emulation.run.forwarding import PortForward
 from underlay.emulation.run.layout import Layout
 from underlay.emulation.run.link_emulators import LinkEmulator
 from underlay.emulation.run.log_follower import LogFollower
@@ -49,12 +48,13 @@ from underlay.emulation.run.machine import Machine
 from underlay.emulation.run.medium import Medium, hop_counts
 from underlay.emulation.run.messages import Ended, Notice, Started
 from underlay.emulation.run.network_builder import addresses, build_network
-from underlay.emulation.run.outward import OutwardPort, OutwardRelay
+from underlay.emulation.run.outward import OutwardPort
 from underlay.emulation.run.pipes import started_file
 from underlay.emulation.run.priority import raise_priority
 from underlay.emulation.run.programs import Program
 from underlay.emulation.run.timed_logs import TimedLogs
 from underlay.emulation.run.trace_follower import TraceFollower
+from underlay.emulation.run.user_access import UserAccess
 from underlay.emulation.verify.health import CpuMonitor, assess_validity
 from underlay.emulation.verify.host_delay import NO_DELAY, HostDelay, host_delay
 from underlay.emulation.verify.lateness import PAUSE_MAX_S, WAKE_LAG_MAX_MS, CoreWaits, WakeLagMonitor
@@ -69,7 +69,7 @@ from underlay.hosting.process import IdleInterfaces
 from underlay.hosting.trace_file import trace_file
 from underlay.kernel.cgroups import RunGroups
 from underlay.kernel.dilation import monotonic
-from underlay.kernel.processes import default_signals, fork, open_pidfd, prepare_log
+from underlay.kernel.processes import open_pidfd, prepare_log
 from underlay.kernel.reactor import Reactor
 from underlay.paths.routes import Routes, shortest_paths
 from underlay.paths.routing import RoutedRun, Routing
@@ -122,9 +122,7 @@ class Supervisor:
         self._journal = journal
         self._groups = RunGroups(journal.run, journal.record)
         self._channel = channel
-        self._supplier = supplier
         self._options = options
-        self._terminal = os.dup(1)
         self._reactor = Reactor()
         self._addresses = addresses(plan.network)
         self._machines: dict[str, Machine] = {}
@@ -134,11 +132,10 @@ class Supervisor:
         self._is_open = False
         """Whether the user has been told that the network is up."""
         self._stopped = False
-        self._outward_problems: dict[str, None] = {}
         self._given_up_s: float | None = None
         self._t0_s: float | None = None
         self._hops: dict[str, dict[str, int]] = {}
-        self._forwarder: int | None = None
+        self._user_access = UserAccess(self._reactor, supplier, self._notify)
         self._timed_logs = TimedLogs()
         self._cpu = CpuMonitor()
         self._wake_lag = WakeLagMonitor()
@@ -167,7 +164,7 @@ class Supervisor:
                 t_s = self.t()
                 self._stop_devices()
             finally:
-                self._stop_forwarder()
+                self._user_access.stop_forwarder()
                 self._emulator.kill()
             self._trace.flush()
         cpu = self._cpu.summary()
@@ -236,7 +233,7 @@ class Supervisor:
             self._machines = assembly.machines(network, self._reactor, self, self._findings)
             programs = {name: machine.programs for name, machine in self._machines.items()}
             self._log_follower = LogFollower(programs, self._plan.watched_texts, self._reactor)
-            self._add_outward_relays()
+            self._user_access.add_outward_relays(self._options.outward, self._machines)
             for router in self._options.board_routers:
                 machine = self._machines[router.attachment.device]
                 router.start(machine.host.namespace, self._addresses, self._layout.logs)
@@ -556,42 +553,12 @@ class Supervisor:
         if self._failures.unenforced_limits:
             self._notify(self._failures.unenforced_limits)
         if self._options.forwards:
-            self._start_forwarder()
+            self._user_access.start_forwarder(self._options.forwards, self._machines, self._addresses)
         if self._options.cli:
-            self._open_cli(network)
+            self._user_access.open_cli(network, on_ended=self._stop)
 
-    def _open_cli(self, network: Network) -> None:
-        """Run Mininet's command line in a child, so that it does not block the run."""
-        pid = fork(lambda: _command_line(network, self._terminal))
-        self._cli_pidfd = open_pidfd(pid)
-        self._reactor.watch(self._cli_pidfd, self._cli_ended)
-
-    def _cli_ended(self) -> None:
-        self._reactor.unwatch(self._cli_pidfd)
+    def _stop(self) -> None:
         self._stopped = True
-
-    def _start_forwarder(self) -> None:
-        forwards = self._options.forwards
-        namespaces = {port.device: self._machines[port.device].host.namespace.fd for port in forwards}
-        self._forwarder = fork(lambda: forward(forwards, namespaces, self._addresses))
-        for port_forward in forwards:
-            port_forward.close()
-
-    def _stop_forwarder(self) -> None:
-        """Kill the forwarder, which would keep the devices' namespaces alive."""
-        if self._forwarder is not None:
-            os.kill(self._forwarder, signal.SIGKILL)
-            os.waitpid(self._forwarder, 0)
-
-    def _add_outward_relays(self) -> None:
-        def on_problem(problem: str) -> None:
-            self._outward_problems[problem] = None
-            self._notify(problem)
-
-        for name, machine in self._machines.items():
-            ports = [port for port in self._options.outward if port.device == name]
-            if ports:
-                machine.outward = OutwardRelay(ports, self._supplier, self._reactor, on_problem)
 
     def _answer(self, request: Request) -> tuple[Answer, Sequence[int]]:
         machine = self._machines.get(request.device)
@@ -639,7 +606,7 @@ class Supervisor:
             "t_s": round(self.t(), 3),
             "duration_s": None if self._plan.duration_s == inf else self._plan.duration_s,
             **self._failures.status(),
-            "outward_problems": list(self._outward_problems),
+            "outward_problems": list(self._user_access.outward_problems),
             "devices": {
                 name: {
                     "ip": self._addresses[name],
@@ -686,15 +653,6 @@ def supervise(supervisor: Supervisor, layout: Layout, channel: socket.socket) ->
             outcome.problem = f"the disk is full: {layout.folder} has no room for the trace"
     channel.setblocking(True)
     channel.send(msgspec.json.encode(outcome))
-
-
-def _command_line(network: Network, terminal: int) -> None:
-    for fd in (1, 2):
-        os.dup2(terminal, fd)
-    sys.stdin = os.fdopen(0, closefd=False)
-    default_signals()
-    signal.signal(signal.SIGINT, signal.default_int_handler)  # Mininet's own way to stop a command
-    upstream.CLI(network, stdin=sys.stdin)
 
 
 def _is_full(folder: Path) -> bool:
