@@ -11,6 +11,7 @@ imports a view. Start with `shown_runs`, which loads what every view shows.
 - How are verdicts, warnings, energy and `--robust` worded? `verdicts`, `diagnostics`, `power`, `robustness`
 - What does a view call a device? `device_labels`
 - What does `--tune` store and show? `tuning`
+- What does the answer add for the unchanged demo? `demo`
 - What if a spec has no sensors? `without_sensors`
 - What is shown of the figures of programs? `answer.programs`, `program_tables`, `charts.samples`
 - Where do the rows of `Run.signal` come from? `signal_levels`

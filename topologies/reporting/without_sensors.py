@@ -11,6 +11,7 @@ from topologies.ranking.contenders import naming
 from topologies.reporting import flows
 from topologies.reporting.answer.programs import are_plain, own_figures, plain_answer
 from topologies.reporting.answer.sentences import answer
+from topologies.reporting.demo import demo_note
 from topologies.reporting.grouping import architectures, counted
 from topologies.reporting.rows import Line, Spread, flow_lines, store_lines
 from topologies.reporting.shown_runs import ShownRun
@@ -60,7 +61,7 @@ def answer_to(runs: Sequence[ShownRun], figure: str | None = None) -> list[str]:
         ]
     sentences = answer(rows, figure)
     # They follow the headline, because a small terminal drops the last sentences.
-    return [*sentences[:1], *blocked, *sentences[1:]]
+    return [*sentences[:1], *demo_note(runs), *blocked, *sentences[1:]]
 
 
 def lines(summaries: Sequence[Summary]) -> list[Line]:

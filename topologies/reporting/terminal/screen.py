@@ -38,6 +38,7 @@ from topologies.reporting.answer.main_reasons import main_reason, main_storage_r
 from topologies.reporting.answer.phrases import in_some, listed
 from topologies.reporting.answer.programs import own_figures
 from topologies.reporting.answer.sentences import answer
+from topologies.reporting.demo import demo_note
 from topologies.reporting.device_labels import DeviceLabels
 from topologies.reporting.grouping import architectures, counted, fabric_label
 from topologies.reporting.key_figures import entries, footnotes, headings
@@ -101,7 +102,8 @@ class _Content:
         self._title = _title(runs, contenders)
         self._footer = footer(runs, folder, folded=True)
         labels = labels_of(runs)
-        self._sentences = _wrapped_answer(answer(rows, figure), labels)
+        headline, *details = answer(rows, figure)
+        self._sentences = _wrapped_answer([headline, *demo_note(runs), *details], labels)
         self._names = headings(contenders)
         most_victims = max(row.k for row in rows)
         hardest_hit = [run.summary for run in runs if run.row.k == most_victims]

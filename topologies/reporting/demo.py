@@ -1,0 +1,49 @@
+"""Says that the demo's ranking depends on its settings, because its headline alone would mislead.
+
+The note is a claim about runs that were not made, so it is shown only for the unchanged demo, and has no
+figure. `tests/topologies/reporting/test_demo.py` checks it by simulating the change that it names.
+"""
+
+from __future__ import annotations
+
+import tomllib
+from collections.abc import Sequence
+from typing import Any
+
+from topologies.bundled import quickstart
+from topologies.reporting.shown_runs import ShownRun
+from topologies.spec.reader import load_spec, to_toml
+from topologies.spec.stored import HEADER, MODEL
+
+NOTE = (
+    "This demo's caching is tuned for quick retries and failover, and its star is not: the only broker is on"
+    " the hub. With --set star.broker=sink, their simulated on-time rates tie."
+)
+_MAY_DIFFER = ("seed", "architectures", "pcap", "messages")
+"""The keys that choose the runs, or what they record. The others describe the experiment."""
+
+
+def demo_note(runs: Sequence[ShownRun]) -> list[str]:
+    """The note if these runs compare the star with caching in the unchanged demo, and otherwise nothing."""
+    if not {"star", "caching"} <= {run.name for run in runs}:
+        return []
+    if any(run.manifest.name != quickstart().stem or run.manifest.kills for run in runs):
+        return []
+    demo = _settings(to_toml(load_spec(quickstart())))
+    return [NOTE] if all(_stored_settings(run) == demo for run in runs) else []
+
+
+def _stored_settings(run: ShownRun) -> dict[str, Any] | None:
+    """None if the run's spec cannot be read, or is for another model, which may give other results."""
+    try:
+        text = (run.folder / "spec.toml").read_text(encoding="utf-8")
+        return _settings(text) if text.startswith(HEADER.format(MODEL)) else None
+    except (OSError, ValueError):  # a report needs no spec
+        return None
+
+
+def _settings(text: str) -> dict[str, Any]:
+    keys = tomllib.loads(text)
+    # The other keys of `[fabric]` only say where and how fast the experiment runs.
+    keys["disk_sync_ms"] = keys.pop("fabric", {}).get("disk_sync_ms")
+    return {key: value for key, value in keys.items() if key not in _MAY_DIFFER}
