@@ -1,7 +1,7 @@
 """Published comparisons of MQTT, CoAP and flooding, rebuilt: `python -m bench.published.rankings`.
 
 docs/design/validation.md has the sources and the results. A case sets only what its source states, or what
-that page marks as our choice. No profile is fitted to them. The last table repeats the README's advice with
+that page marks as our choice. No profile is fitted to them. The last table repeats the lessons with
 stock CoAP.
 """
 
@@ -136,7 +136,7 @@ def lora() -> None:
 
 
 def advice() -> None:
-    print(f"The README's advice, % on time: caching; {STOCK}")
+    print(f"The lessons, % on time: caching; {STOCK}")
     for lesson in ADVICE:
         spec = LESSONS / f"{lesson}.toml"
         seeds = range(1, 11) if lesson == "herd" else SEEDS  # as in `birdhouse question architecture`
