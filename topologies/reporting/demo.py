@@ -6,21 +6,21 @@ figure. `tests/topologies/reporting/test_demo.py` checks it by simulating the ch
 
 from __future__ import annotations
 
-import tomllib
 from collections.abc import Sequence
-from typing import Any
+
+from msgspec.structs import replace
 
 from topologies.bundled import quickstart
 from topologies.reporting.shown_runs import ShownRun
-from topologies.spec.reader import load_spec, to_toml
+from topologies.spec.model import FabricSettings, Spec
+from topologies.spec.reader import load_spec, parse_spec, to_toml
 from topologies.spec.stored import HEADER, MODEL
+from underlay.errors import InputError
 
 NOTE = (
     "This demo's caching is tuned for quick retries and failover, and its star is not: the only broker is on"
     " the hub. With --set star.broker=sink, their simulated on-time rates tie."
 )
-_MAY_DIFFER = ("seed", "architectures", "pcap", "messages")
-"""The keys that choose the runs, or what they record. The others describe the experiment."""
 
 
 def demo_note(runs: Sequence[ShownRun]) -> list[str]:
@@ -33,17 +33,17 @@ def demo_note(runs: Sequence[ShownRun]) -> list[str]:
     return [NOTE] if all(_stored_settings(run) == demo for run in runs) else []
 
 
-def _stored_settings(run: ShownRun) -> dict[str, Any] | None:
+def _stored_settings(run: ShownRun) -> Spec | None:
     """None if the run's spec cannot be read, or is for another model, which may give other results."""
     try:
         text = (run.folder / "spec.toml").read_text(encoding="utf-8")
         return _settings(text) if text.startswith(HEADER.format(MODEL)) else None
-    except (OSError, ValueError):  # a report needs no spec
+    except (OSError, ValueError, InputError):  # a report needs no spec
         return None
 
 
-def _settings(text: str) -> dict[str, Any]:
-    keys = tomllib.loads(text)
-    # The other keys of `[fabric]` only say where and how fast the experiment runs.
-    keys["disk_sync_ms"] = keys.pop("fabric", {}).get("disk_sync_ms")
-    return {key: value for key, value in keys.items() if key not in _MAY_DIFFER}
+def _settings(text: str) -> Spec:
+    """The spec without the keys that only choose the runs, their fabric and what they record."""
+    spec = parse_spec(text)
+    fabric = FabricSettings(disk_sync_ms=spec.fabric.disk_sync_ms)
+    return replace(spec, seed=1, architectures=("star",), fabric=fabric, pcap=False, messages=False)

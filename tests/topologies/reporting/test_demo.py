@@ -80,6 +80,8 @@ def test_the_note_needs_both_architectures(demo):
     [
         ("\nseed = 1\n", "\nseed = 2\n", True),
         ('default = "auto"', 'default = "mininet"', True),
+        # A worker process also writes out these defaults.
+        ("\n[gateway]\n", '\n[gateway]\nunmatched = "store"\ndead_letter = "table"\n', True),
         ("\ndeadline_s = 6.0\n", "\ndeadline_s = 5.0\n", False),
         ("disk_sync_ms = 1.0", "disk_sync_ms = 500.0", False),
         ("for_s = 9.0", "for_s = 2.0", False),
