@@ -2,8 +2,9 @@
 
 - What is one simulation, and how does it fail? `trial`; with clients of a key-value store, `calls`
 - Which seeds are tried, and how does pytest report them? `search`
+- What stops an endless loop, or a storm of timers? `watchdog`
 - Which faults does a failure need? `shrinking`
 - How is it put into words? `explanation`, with `stalls` for a failure to make progress
 
-Students keep copies of those folders, so the names that they import from here must stay.
+Students keep copies of those folders, so the names that they import from here are stable (docs/formats.md).
 """

@@ -75,7 +75,13 @@ def shortened(text: str, width: int = _WIDTH) -> str:
 
 
 def _faults(trial: Trial) -> list[Event]:
-    strikes = ((strike.time_s, str(strike)) for strike in trial.schedule.strikes.values())
+    strikes = []
+    for strike in trial.schedule.strikes.values():
+        text = str(strike)
+        if isinstance(strike.target, Sent):
+            message = strike.target.message
+            text = text.replace(type(message).__name__, trial.name_of(message), 1)
+        strikes.append((strike.time_s, text))
     return [(time_s, f"-- {text}") for time_s, text in _in_order([*strikes, *trial.incidents.values()])]
 
 

@@ -15,15 +15,16 @@ from zlib import crc32
 import pytest
 
 from birdhouse.labs.explanation import chain_to, explanation, messages
-from birdhouse.labs.shrinking import MakeTrial, Shrunk, outcome, shrunk
+from birdhouse.labs.shrinking import MakeTrial, Shrunk, outcome, outcome_in_limits, shrunk
 from birdhouse.labs.stalls import repeating, states
 from birdhouse.labs.trial import Failure, Trial, load_solution
+from birdhouse.labs.watchdog import Overrun
 from underlay.node import device_of
 from underlay.races import Schedule
 
 NOT_REPEATABLE = """This failure did not repeat in a new process, so the command below may not show it again.
-A node must not use the real clock (use ctx.now) or the module random (use ctx.rng). It must not iterate
-over a set of strings (use sorted), or keep state in a global or class variable."""
+A node must not use the real clock (use ctx.now) or the module random (use ctx.rng). It must not call hash,
+iterate over a set of strings (use sorted), or keep state in a global or class variable."""
 
 
 class Lab:
@@ -35,20 +36,26 @@ class Lab:
         self._option = option
 
     def add_options(self, parser: pytest.Parser) -> None:
+        """The labs of one pytest command share their options."""
         group = parser.getgroup("lab")
-        group.addoption(
-            self._option, default=self._starter, metavar="FILE", help="the file with the solution"
-        )
-        group.addoption("--seed", type=int, help="run only this seed")
-        group.addoption("--seeds", type=int, help="run this many seeds in each test")
-        group.addoption("--messages", metavar="TOPIC", help="print a failure's messages about this, or all")
+        known = [name for option in group.options for name in option.names()]
+        if self._option not in known:
+            group.addoption(self._option, action="append", metavar="FILE", help="the file with the solution")
+        if not known:
+            group.addoption("--seed", type=int, help="run only this seed")
+            group.addoption("--seeds", type=int, help="run this many seeds in each test")
+            group.addoption(
+                "--messages", metavar="TOPIC", help="print a failure's messages about this, or all"
+            )
 
     def path(self, request: pytest.FixtureRequest) -> str:
         """The file of the solution."""
-        path: str = request.config.getoption(self._option)
-        if not Path(path).is_file():
-            pytest.exit(f"{self._option}: there is no file {path}", returncode=2)
-        return path
+        paths: list[str] = request.config.getoption(self._option) or [self._starter]
+        if len(paths) > 1:
+            pytest.exit(f"{self._option} takes one file; run pytest once for each solution", returncode=2)
+        if not Path(paths[0]).is_file():
+            pytest.exit(f"{self._option}: there is no file {paths[0]}", returncode=2)
+        return paths[0]
 
     def explore(self, request: pytest.FixtureRequest, *faults: str, seeds: int) -> None:
         """Fail at the first seed that breaks the solution."""
@@ -66,8 +73,11 @@ class Lab:
             return
         for seed in range(1, 1 + (options.seeds or seeds)):
             trial = make(Schedule(seed), ())
-            if not outcome(trial):
-                continue
+            try:
+                if not outcome(trial):
+                    continue
+            except Overrun as overrun:
+                raise Overrun(f"{overrun.msg}\n{repeat} {seed}") from None
             with ProcessPoolExecutor(1, get_context("spawn")) as pool:
                 repeats = pool.submit(_digest_of_run, make, seed).result() == _digest(trial)
             if repeats:
@@ -85,7 +95,8 @@ def _run_and_report(make: MakeTrial, small: Shrunk, repeat: str, topic: str | No
     __tracebackhide__ = True
     trial = make(small.schedule, small.omitted)
     try:
-        trial.run()
+        with trial.limits():
+            trial.run()
     except Exception as error:
         if hasattr(trial, "world"):
             arrived = [sent for sent in trial.world.messages if trial.now in sent.arrivals_s]
@@ -131,6 +142,6 @@ def _digest(trial: Trial) -> int:
 
 
 def _digest_of_run(make: MakeTrial, seed: int) -> int | None:
-    """None if the trial passes this time."""
+    """None if the trial passes or is stopped this time."""
     trial = make(Schedule(seed), ())
-    return _digest(trial) if outcome(trial) else None
+    return _digest(trial) if outcome_in_limits(trial) else None

@@ -9,10 +9,15 @@ from typing import NamedTuple
 from unittest.mock import patch
 
 from birdhouse.labs.trial import Trial
+from birdhouse.labs.watchdog import Overrun
 from underlay.races import Schedule, shrink
 
 MESSAGES_MAX = 1_500_000
 """Shrinking stops after this many, which take about 30 s. A limit on time would not repeat."""
+_OVERRUN_MESSAGES = MESSAGES_MAX // 5
+"""What a run counts as if the watchdog has stopped it."""
+_STEPS_PER_MESSAGE = 3
+"""A message takes about as long as this many timers."""
 _RUNS = 1200
 _PATIENCE_RATIO = 0.15
 
@@ -26,10 +31,14 @@ class Shrunk(NamedTuple):
 
 
 def outcome(trial: Trial) -> str:
-    """Run a trial, and return the kind of its failure or exception. It is empty if the trial passed."""
+    """Run a trial, and return the kind of its failure or exception. It is empty if the trial passed.
+
+    Raises `Overrun`. Such a failure is neither repeated nor shrunk, because each run would take seconds.
+    """
     try:
-        trial.run()
-        failure = trial.failure()
+        with trial.limits():
+            trial.run()
+            failure = trial.failure()
     except Exception as error:
         trial.error = error
         return type(error).__name__
@@ -40,14 +49,22 @@ def shrunk(make: MakeTrial, seed: int) -> Shrunk:
     """The seed's schedule. If it fails, then with only what the failure needs."""
     with patch("sys.breakpointhook"), redirect_stdout(None):  # These runs are not the one to debug.
         first = make(Schedule(seed), ())
-        kind = outcome(first)
+        kind = outcome_in_limits(first)
         if not kind:
             return Shrunk(Schedule(seed))
         hurried = _Shrinker(make, first, kind, _PATIENCE_RATIO).result()
-        if outcome(make(hurried.schedule, hurried.omitted)) == kind:
+        if outcome_in_limits(make(hurried.schedule, hurried.omitted)) == kind:
             return hurried
         # With less patience, a run that was merely slow has counted as stuck.
         return _Shrinker(make, first, kind, 1.0).result()
+
+
+def outcome_in_limits(trial: Trial) -> str | None:
+    """None if the watchdog has stopped the trial."""
+    try:
+        return outcome(trial)
+    except Overrun:
+        return None
 
 
 class _Shrinker:
@@ -80,8 +97,12 @@ class _Shrinker:
     def _fails(self, schedule: Schedule, omitted: frozenset[str] | None = None) -> bool:
         trial = self._make(schedule, self._omitted if omitted is None else omitted)
         trial.patience_ratio = self._patience_ratio
-        fails = outcome(trial) == self._kind
-        self._messages += trial.message_count
+        kind = outcome_in_limits(trial)
+        if kind is None:
+            self._messages += _OVERRUN_MESSAGES
+        else:
+            self._messages += max(trial.message_count, trial.step_count // _STEPS_PER_MESSAGE)
+        fails = kind == self._kind
         if fails:
             self._failed = trial
         return fails

@@ -6,8 +6,9 @@ a question, unless it answers one. What its receivers do with it shows who waits
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
+from typing import NamedTuple
 
 from birdhouse.labs.explanation import shortened
 from birdhouse.labs.trial import Trial
@@ -17,10 +18,18 @@ from underlay.races.schedule import Sent
 WINDOW_S = 5.0
 _SHOWN = 8
 _IN_FLIGHT_S = 0.05
+_MESSAGE_WIDTH = 90
+
+
+class _Question(NamedTuple):
+    text: str
+    """The latest message. If that differs between the receivers, only its type."""
+    outcomes: tuple[str, ...]
+    is_answered: bool
 
 
 def repeating(trial: Trial) -> Iterator[str]:
-    """Two lines for each question: its latest message, and what came of it."""
+    """For each question, the latest message to each receiver, and what came of it."""
     recent = [
         sent
         for sent in trial.world.messages
@@ -37,25 +46,26 @@ def repeating(trial: Trial) -> Iterator[str]:
         if sent.time_s < trial.now - _IN_FLIGHT_S and not (is_answer and _is_prompted(sent)):
             is_client = device_of(sent.sender) not in trial.servers
             questions["" if is_client else sent.sender, type(sent.message)].append(sent)
-    lines: dict[tuple[str, str], list[str]] = defaultdict(list)
-    examples: dict[tuple[str, str], tuple[int, Sent]] = {}
-    for (_, kind), sents in questions.items():
+    # Senders with the same messages and the same outcomes are listed together.
+    senders = defaultdict[_Question, list[str]](list)
+    counts = Counter[_Question]()
+    for sents in questions.values():
         if len(sents) > 1:
-            # Senders with the same kind of message and the same outcomes are listed together.
-            key = kind.__name__, "; ".join(_outcomes(sents, effects))
-            lines[key] += sorted({device_of(sent.sender) for sent in sents})
-            examples[key] = examples.get(key, (0,))[0] + len(sents), sents[-1]
-    if not lines:
+            question = _describe(sents, effects)
+            senders[question] += sorted({device_of(sent.sender) for sent in sents})
+            counts[question] += len(sents)
+    if not senders:
         yield f"No message was repeated in the last {WINDOW_S:g} s, so everybody waits. Is a timer missing?"
         return
     yield f"Who waits for whom, by the messages that kept repeating in the last {WINDOW_S:g} s:"
     # What gets no answer comes first.
-    for key in sorted(lines, key=lambda key: "answer" in key[1].replace("no answer", ""))[:_SHOWN]:
-        count, example = examples[key]
-        yield shortened(f"  {', '.join(sorted(lines[key]))} sent {count} of {example.message!r}")
-        yield from (shortened(f"      {outcome}") for outcome in key[1].split("; "))
-    if len(lines) > _SHOWN:
-        yield f"  ({len(lines) - _SHOWN} more are listed with --messages all)"
+    for question in sorted(senders, key=lambda question: question.is_answered)[:_SHOWN]:
+        yield shortened(
+            f"  {', '.join(sorted(senders[question]))} sent {counts[question]} of {question.text}"
+        )
+        yield from (f"      {outcome}" for outcome in question.outcomes)
+    if len(senders) > _SHOWN:
+        yield f"  ({len(senders) - _SHOWN} more are listed with --messages all)"
 
 
 def states(trial: Trial) -> Iterator[str]:
@@ -72,21 +82,32 @@ def _is_prompted(answer: Sent) -> bool:
     return question.cause is None or type(question.cause.message) is not type(answer.message)
 
 
-def _outcomes(sents: Sequence[Sent], effects: dict[Sent | None, list[Sent]]) -> Iterator[str]:
-    """What each receiver did with the latest of these messages."""
-    by_outcome = defaultdict[str, list[str]](list)
+def _describe(sents: Sequence[Sent], effects: dict[Sent | None, list[Sent]]) -> _Question:
+    """What each receiver did with the latest of these messages that went to it."""
+    receivers = defaultdict[tuple[str, str], list[str]](list)
     latest = {device_of(sent.receiver): sent for sent in sents}
     for receiver, sent in sorted(latest.items()):
-        caused = effects.get(sent, [])
-        answers = [each for each in caused if each.receiver == sent.sender]
-        if not sent.arrivals_s:
-            outcome = "down"
-        elif answers:
-            outcome = f"answers {answers[-1].message!r}".replace("; ", ", ")
-        elif caused:
-            kinds = dict.fromkeys(type(each.message).__name__ for each in caused)
-            outcome = f"no answer, but sends {', '.join(kinds)}"
-        else:
-            outcome = "no answer"
-        by_outcome[outcome].append(receiver)
-    return (f"to {', '.join(receivers)}: {outcome}" for outcome, receivers in by_outcome.items())
+        receivers[repr(sent.message), _outcome(sent, effects.get(sent, []))].append(receiver)
+    is_same = len({message for message, _ in receivers}) == 1
+    lines = []
+    for (message, outcome), names in receivers.items():
+        line = f"to {', '.join(names)}: {shortened(outcome, _MESSAGE_WIDTH)}"
+        lines.append(line if is_same else f"{shortened(message, _MESSAGE_WIDTH)} {line}")
+    example = sents[-1].message
+    return _Question(
+        text=repr(example) if is_same else type(example).__name__,
+        outcomes=tuple(lines),
+        is_answered=any(outcome.startswith("answers") for _, outcome in receivers),
+    )
+
+
+def _outcome(sent: Sent, caused: Sequence[Sent]) -> str:
+    if not sent.arrivals_s:
+        return "down"
+    answers = [effect for effect in caused if effect.receiver == sent.sender]
+    if answers:
+        return f"answers {answers[-1].message!r}"
+    if caused:
+        kinds = dict.fromkeys(type(effect.message).__name__ for effect in caused)
+        return f"no answer, but sends {', '.join(kinds)}"
+    return "no answer"

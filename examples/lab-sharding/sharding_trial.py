@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter, defaultdict
 from functools import partial
 from random import Random
 from typing import Any
@@ -29,6 +30,11 @@ PATIENCE_S = 30.0
 CONFIG_S = 5.0
 """Each configuration adds this to the time within which the clients must get replies."""
 HANDOVER_S = 30.0
+REPEATS_MAX = 24
+"""How many old commands one log may add again."""
+PLAIN_SEEDS = 50
+"""The first seeds repeat no old commands, which would clutter the explanations of other bugs."""
+_ADDITIONS_SHOWN = 10
 _POLL = object()
 
 
@@ -45,19 +51,61 @@ _GIVEN = (Request, Reply, Query, Config, Propose, Poll, Decided)
 
 
 class Log(Node):
-    """Stands for Paxos in one group. It never crashes, but faults hit its messages like all others."""
+    """Stands for Paxos in one group. It never crashes, but faults hit its messages like all others.
 
-    def __init__(self, replicas: list[Address]) -> None:
+    A late copy of a hand-over does harm only while its group waits for the same shard again. The network's
+    faults rarely hit that moment. So with `loss`, a log also repeats old commands just after a configuration.
+    """
+
+    def __init__(self, trial: ShardTrial, replicas: list[Address]) -> None:
+        self.trial = trial
         self.replicas = replicas
         self.commands: list[Message] = []
+        self.own_commands: dict[str, Message] = {}
+        """Those that stand for neither a request nor a configuration, by their text."""
+        self.config_counts = Counter[int]()
+        self.repeats = 0
 
     def on_message(self, ctx: Context, sender: Address, message: Message) -> None:
         if isinstance(message, Propose):
-            self.commands.append(message.command)
-            for replica in self.replicas:
-                ctx.send(replica, Decided(len(self.commands) - 1, [message.command]))
+            origin = self.origin_of(ctx, message)
+            self.add(ctx, message.command, is_request=isinstance(origin, Request))
+            if isinstance(origin, Config):
+                self.repeat_old_commands(ctx, origin.number)
+            elif not isinstance(origin, Request):
+                self.own_commands.setdefault(repr(message.command), message.command)
         elif isinstance(message, Poll) and self.commands[message.known :]:
             ctx.send(sender, Decided(message.known, self.commands[message.known :]))
+
+    def add(self, ctx: Context, command: Message, *, is_request: bool = False) -> None:
+        self.commands.append(command)
+        if not is_request:
+            self.trial.additions.append((ctx.now, ctx.device, command))
+        for replica in self.replicas:
+            ctx.send(replica, Decided(len(self.commands) - 1, [command]))
+
+    def origin_of(self, ctx: Context, proposal: Propose) -> Message | None:
+        """What a proposal stands for. A replica may wrap a request or a configuration in its own message."""
+        if isinstance(proposal.command, Request | Config):
+            return proposal.command
+        for sent in reversed(self.trial.world.messages):
+            if sent.receiver == ctx.address and sent.message == proposal:
+                return sent.cause.message if sent.cause else None
+        return None
+
+    def repeat_old_commands(self, ctx: Context, number: int) -> None:
+        """A group may ignore a configuration at first, so each addition of it is a chance."""
+        self.config_counts[number] += 1
+        name = f"{ctx.device} repeats after {number}.{self.config_counts[number]}"
+        rng = Random(f"{self.trial.schedule.seed} {name}")
+        if "loss" not in self.trial.faults or self.trial.schedule.seed <= PLAIN_SEEDS or rng.random() < 0.5:
+            return
+        old = list(self.own_commands.values())
+        for place, command in enumerate(rng.sample(old, min(len(old), 3, REPEATS_MAX - self.repeats))):
+            self.repeats += 1
+            text = f"an old Propose({type(command).__name__}) reaches {ctx.device} again"
+            if self.trial.allows(f"{name} {place}", text):
+                self.add(ctx, command)
 
 
 class Learner(Node):
@@ -169,6 +217,8 @@ class ShardTrial(CallTrial):
         failure = super().failure()
         if failure is None or len(self.groups) == 1:
             return failure
+        if failure.is_stall:
+            failure = failure._replace(events=self._hand_overs(self.now, self.stuck[0].request.key))
         latest = self.configs[-1]
         keys = (
             [failure.topic]
@@ -179,25 +229,27 @@ class ShardTrial(CallTrial):
         return failure._replace(proof=[*failure.proof, f"In the last configuration, {', '.join(places)}."])
 
     def causes(self, *calls: Call) -> list[Event]:
-        """When each log took these calls, their replies, and the replicas' own messages about the key."""
+        """When each log took these calls, their replies, and the hand-overs until then."""
         requests = [call.request for call in calls]
         ids = [(request.client, request.number) for request in requests]
         until_s = max(call.returned_s or self.now for call in calls)
         events: dict[object, Event] = {}
-        own: dict[str, Sent] = {}
-        for sent in self.world.messages:
+        for sent in self._arrived(until_s):
             message = sent.message
-            if not sent.arrivals_s or sent.arrivals_s[0] > until_s:
-                continue
             if isinstance(message, Propose) and message.command in requests:
                 text = f"{device_of(sent.receiver)} adds {message.command!r}"
                 events.setdefault(text, (sent.arrivals_s[0], text))
             elif isinstance(message, Reply) and (sent.receiver, message.number) in ids:
                 events.setdefault((sent.receiver, message.number, sent.sender[0]), chain_to(sent)[-1])
-            elif not isinstance(message, _GIVEN) and sent.sender[0] != sent.receiver[0]:
-                own.setdefault(repr(message), sent)
-        about_key = [sent for text, sent in own.items() if repr(requests[0].key) in text]
-        return [*events.values(), *(chain_to(sent)[-1] for sent in (about_key or list(own.values()))[-4:])]
+        return [*events.values(), *self._hand_overs(until_s, requests[0].key)]
+
+    def clues(self) -> list[Event]:
+        return self._additions(self.now)
+
+    def name_of(self, message: Message) -> str:
+        if isinstance(message, Propose):
+            return f"Propose({type(message.command).__name__})"
+        return super().name_of(message)
 
     def variables(self) -> dict[str, dict[str, object]]:
         """Those of one replica of each group."""
@@ -211,12 +263,45 @@ class ShardTrial(CallTrial):
                 }
         return variables
 
+    def _arrived(self, until_s: float) -> list[Sent]:
+        return [sent for sent in self.world.messages if sent.arrivals_s and sent.arrivals_s[0] <= until_s]
+
+    def _hand_overs(self, until_s: float, key: str) -> list[Event]:
+        """The logs' latest additions, and the latest messages between groups: those with the key, if any."""
+        own: dict[str, Sent] = {}
+        for sent in self._arrived(until_s):
+            if not isinstance(sent.message, _GIVEN) and sent.sender[0] != sent.receiver[0]:
+                own.setdefault(repr(sent.message), sent)
+        about_key = [sent for text, sent in own.items() if repr(key) in text]
+        shown = about_key if about_key and not self.stuck else list(own.values())
+        return [*(chain_to(sent)[-1] for sent in shown[-4:]), *self._additions(until_s)]
+
+    def _additions(self, until_s: float) -> list[Event]:
+        """The latest commands other than requests. A repeat is listed if its log has had a new one since."""
+        events = []
+        known: set[str] = set()
+        listed = defaultdict[str, set[str]](set)
+        for time_s, log, command in self.additions:
+            text = f"{log} adds {command!r}"
+            if time_s > until_s or text in listed[log]:
+                continue
+            if text in known:
+                events.append((time_s, f"{text} again"))
+            else:
+                events.append((time_s, text))
+                known.add(text)
+                listed[log].clear()
+            listed[log].add(text)
+        return events[-_ADDITIONS_SHOWN:]
+
     def _set_up(self) -> None:
         rng = self.rng
         has_moves = "moves" in self.faults
         count = rng.choice([2, 2, 3]) if has_moves or "handover" in self.faults else 1
         self.groups = {group: [f"{group}{n}/kv" for n in (1, 2)] for group in "ghk"[:count]}
         self.configs = [FIRST_CONFIG]
+        self.additions: list[tuple[float, str, Message]] = []
+        """When which log added a command that is no request."""
         self.is_moving = True
         moves = rng.choice([2, 4, 8]) if has_moves else 0
         self.pauses_s = [rng.choice([0.01, 0.1, 0.3, 0.6]) for _ in range(moves)]
@@ -229,7 +314,7 @@ class ShardTrial(CallTrial):
             put_ratio=rng.choice([0, 0, 0, 0.2]),  # A put erases the evidence of earlier mistakes.
             think_s=rng.choice([0.02, 0.1, 0.3]),
         )
-        nodes |= {f"{group}log/kv": partial(Log, replicas) for group, replicas in self.groups.items()}
+        nodes |= {f"{group}log/kv": partial(Log, self, replicas) for group, replicas in self.groups.items()}
         nodes[CONTROLLER] = partial(Controller, self)
         self.begin(nodes | clients, list(map(device_of, nodes)))
 

@@ -37,6 +37,13 @@ MODULES = {
     ),
 }  # fmt: skip
 """The stable import paths beside `birdhouse`. Only their names in `python_names.txt` are public."""
+LAB_NAMES = {
+    "birdhouse.labs.calls": ("Call", "CallTrial"),
+    "birdhouse.labs.explanation": ("Sent", "chain_to"),
+    "birdhouse.labs.search": ("Lab",),
+    "birdhouse.labs.trial": ("Event", "Failure", "Trial", "load_solution"),
+}
+"""What the labs' kits import. Students and teachers keep copies of those."""
 PACKAGES = (*MODULES, "edge", "birdhouse")
 JSON_COMMANDS = (
     "doctor",
@@ -110,9 +117,14 @@ def public_names():
     yield from _names_in("birdhouse.kv", api.kv)
 
 
-def _names_in(path, module):
+def lab_names():
+    for path, names in LAB_NAMES.items():
+        yield from _names_in(path, importlib.import_module(path), names)
+
+
+def _names_in(path, module, names=None):
     own = [name for name, it in vars(module).items() if getattr(it, "__module__", "") == module.__name__]
-    for name in _public(getattr(module, "__all__", own)):
+    for name in names or _public(getattr(module, "__all__", own)):
         value = getattr(module, name)
         yield from signature(f"{path}.{name}", value)
         for base in getattr(value, "__mro__", ()):
@@ -293,6 +305,7 @@ PARTS = {
     for part in (
         python_names,
         public_names,
+        lab_names,
         commands,
         spec_keys,
         http_routes,

@@ -1,9 +1,12 @@
 """Everything that the last release offered is still offered, and nothing more is required."""
 
+import ast
+from pathlib import Path
+
 import pytest
 
 from tests.compat.corrected import changed
-from tests.compat.interface import PARTS, broken, keys, released, signature
+from tests.compat.interface import LAB_NAMES, PACKAGES, PARTS, broken, keys, released, signature
 
 
 @pytest.mark.integration
@@ -12,6 +15,23 @@ from tests.compat.interface import PARTS, broken, keys, released, signature
 def test_the_interface_of_the_last_release_holds(part):
     assert released(part)
     assert broken(released(part), PARTS[part]()) == []
+
+
+def test_the_kits_import_only_stable_names_and_the_manual_lists_them():
+    root = Path(__file__).parents[2]
+    imported = {
+        (node.module, alias.name)
+        for file in root.glob("examples/lab*/*.py")
+        for node in ast.walk(ast.parse(file.read_text(encoding="utf-8")))
+        if isinstance(node, ast.ImportFrom) and node.module.partition(".")[0] in PACKAGES
+        for alias in node.names
+        if node.module != "birdhouse"
+    }
+    assert imported
+    assert imported <= {(path, name) for path, names in LAB_NAMES.items() for name in names}
+    page = (root / "docs/formats.md").read_text(encoding="utf-8")
+    for path, names in LAB_NAMES.items():
+        assert f"`{path}` ({', '.join(f'`{name}`' for name in names)})" in page
 
 
 @pytest.mark.parametrize(

@@ -11,7 +11,7 @@ from tests.examples.lab_sharding.bugs import BUGS as SHARDING_BUGS
 class Kit(NamedTuple):
     name: str
     right: list[str]
-    """The bugs are edits of the first."""
+    """The bugs are edits of the first, or of the one before the dot in their name."""
     bugs: dict
 
     @property
@@ -23,10 +23,11 @@ class Kit(NamedTuple):
         solutions = Path(__file__).with_name(f"lab_{self.name}") / "solutions"
         if name in self.right:
             return solutions / f"{name}.py"
-        return edited(solutions / f"{self.right[0]}.py", self.bugs[name], folder / f"{name}.py")
+        original = name.partition(".")[0] if "." in name else self.right[0]
+        return edited(solutions / f"{original}.py", self.bugs[name], folder / f"{name}.py")
 
 
 KITS = {
-    "sharding": Kit("sharding", ["push", "pull"], SHARDING_BUGS),
+    "sharding": Kit("sharding", ["push", "pull", "careful_push"], SHARDING_BUGS),
     "mapreduce": Kit("mapreduce", ["pull", "push"], MAPREDUCE_BUGS),
 }

@@ -14,6 +14,31 @@ from tests.examples.kits import KITS
 pytestmark = [pytest.mark.integration, pytest.mark.slow]
 
 RIGHT = [(kit, name) for kit in KITS for name in KITS[kit].right]
+OFFERS = """
+from birdhouse import Message, Node
+
+class Offer(Message, frozen=True):
+    task: int
+
+class Decline(Message, frozen=True):
+    task: int
+
+class Coordinator(Node):
+    def __init__(self, inputs, reducers, workers):
+        self.workers = workers
+
+    def on_start(self, ctx):
+        ctx.set_timer("offer", 0.1)
+
+    def on_timer(self, ctx, timer):
+        self.on_start(ctx)
+        for task, worker in enumerate(self.workers):
+            ctx.send(worker, Offer(task))
+
+class Worker(Node):
+    def on_message(self, ctx, sender, message):
+        ctx.send(sender, Decline(message.task))
+"""
 
 
 def pytest_in(folder, *arguments):
@@ -59,6 +84,7 @@ def test_a_right_solution_passes_a_thousand_seeds(lab, kit, solution, seed):
     ("kit", "bug", "test", "clue"),
     [
         ("sharding", "sessions-stay", "across", "took effect twice"),
+        ("sharding", "only-the-first-replica", "restarts", "log adds Config(number="),
         ("sharding", "never-moves", "handover", "config = Config(number=0"),
         ("mapreduce", "no-rename", "stall", "to write it again"),
         ("mapreduce", "no-map-timeout", "crash", "crashes for good"),
@@ -76,6 +102,29 @@ def test_a_planted_bug_is_explained_briefly_and_its_command_repeats_it(lab, tmp_
     again = pytest_in(tmp_path / "lab", *(word for word in command if word != "--pdb"))
     assert clue in again
     assert set(re.findall(r"\d  -- .*", again)) == faults
+
+
+def test_a_stale_hand_over_is_found_and_shown_in_a_pushing_design(lab):
+    """Seed 54 is among the 150 that the test tries."""
+    arguments = "-k", "test_6", "--seed=54"
+    output = lab("sharding", "careful_push.number-checked-only-before-the-log", *arguments)
+    assert "Not linearizable" in output
+    assert "-- an old Propose(Entry) reaches" in output
+    assert re.search(r"(.log) adds Entry\(what=Config.*\1 adds Entry\(what=Shard[^\n]* again", output, re.S)
+    assert "1 passed" in lab("sharding", "careful_push", *arguments)
+
+
+def test_each_answer_stands_beside_the_message_that_it_answers(lab, tmp_path):
+    (tmp_path / "offers.py").write_text(OFFERS)
+    output = lab("mapreduce", None, "-k", "crash", f"--solution={tmp_path / 'offers.py'}")
+    for task in range(3):
+        assert f"Offer(task={task}) to w{task + 1}: answers Decline(task={task})" in output
+
+
+def test_one_command_runs_several_labs_but_only_one_solution(tmp_path):
+    folders = [shutil.copytree(kit.folder, tmp_path / kit.name) for kit in KITS.values()]
+    assert "2 failed" in pytest_in(tmp_path, *folders, "--maxfail=2", "-k", "test_1")
+    assert "takes one file" in pytest_in(folders[0], "--solution=replica.py", "--solution=sharding.py")
 
 
 def test_every_bug_still_fits_its_solution(tmp_path):

@@ -1,4 +1,4 @@
-"""Mistakes in `solutions/push.py`, as edits."""
+"""Mistakes in the `solutions`, as edits."""
 
 BUGS = {
     "sessions-stay": [("dict(self.latest))", "{})")],
@@ -11,6 +11,9 @@ BUGS = {
     "serves-early": [(" and shard_of(key) not in self.arriving", "")],
     "owner-checked-once": [("        if not self.serves(request.key):\n            return\n", "")],
     "old-shard-installed": [("command.config == self.config.number and command.shard", "command.shard")],
+    "careful_push.number-checked-only-before-the-log": [
+        ("served) if config == self.config.number and shard", "served) if shard")
+    ],
     "installed-twice": [(" and command.shard in self.arriving:", ":")],
     "old-acknowledgement-deletes": [
         (
