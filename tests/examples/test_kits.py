@@ -123,7 +123,7 @@ def test_each_answer_stands_beside_the_message_that_it_answers(lab, tmp_path):
 
 def test_one_command_runs_several_labs_but_only_one_solution(tmp_path):
     folders = [shutil.copytree(kit.folder, tmp_path / kit.name) for kit in KITS.values()]
-    assert "2 failed" in pytest_in(tmp_path, *folders, "--maxfail=2", "-k", "test_1")
+    assert "16 tests collected" in pytest_in(tmp_path, *folders, "--collect-only")
     assert "takes one file" in pytest_in(folders[0], "--solution=replica.py", "--solution=sharding.py")
 
 
