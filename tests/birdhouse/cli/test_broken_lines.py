@@ -154,3 +154,13 @@ def test_one_option_says_that_a_table_has_no_times():
         assert "t_event=none" in refused.output
     assert invoke(["data", "look", "logs", *option, "--save-schema", "nests.toml"]).exit_code == 0
     assert count_in(read("built-in job", "--schema", "nests.toml")) == 3
+
+
+@pytest.mark.parametrize("reader", READERS)
+@pytest.mark.parametrize(("pack", "count"), [(gzip.compress, 4), (bytes, 12_000)], ids=["small", "large"])
+def test_a_last_row_that_was_cut_off_is_a_bad_row(reader, pack, count):
+    rows = "".join(row(n).replace("\n", ",ok\n") for n in range(count))
+    Path("logs/a.csv").write_bytes(pack(f"time,temperature,status\n{rows[:-7]}".encode()))
+    result = read(reader)
+    assert count_in(result) == count - 1
+    assert f"line {count + 1}: the file ends within this row" in result.stderr

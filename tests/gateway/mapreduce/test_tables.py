@@ -144,7 +144,7 @@ def test_a_second_pass_over_a_reducers_values_is_reported(tmp_path, second, time
 @pytest.mark.parametrize(
     ("header", "rows", "warns"),
     [
-        ("temperature,humidity", ["21.5,50\n", "22.5,52\n", "2"], True),
+        ("temperature,humidity", ["21.5,50\n", "22.5,52\n", "2\n"], True),
         ("temperature,humidity", ["21.5,50\n", "2\n", "22.5,52\n"], True),
         ("temperature", ["21.5\n", "22.5\n", "2"], True),
         ("temperature", ["21.5\n", "22.5\n", "2\n"], False),

@@ -17,6 +17,7 @@ from typing import IO, Any
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening import containers
 from underlay.data.tables.opening.json_lines import BrokenJson, decode_json, objects_in, plain_text
+from underlay.data.tables.opening.last_rows import CUT_LINE, is_short, omits_cells
 from underlay.data.tables.opening.lines import LINE_BYTES_MAX, LONG_LINE, TOO_LONG, Lines, whole_lines
 from underlay.data.tables.opening.row_repairs import repaired
 from underlay.errors import InputError
@@ -34,6 +35,7 @@ END = sys.maxsize
 _PARQUET_ROW_BYTES = 32
 """A row of Parquet is as much work as this much text, however well it is compressed."""
 _TYPICAL_ROW_BYTES = 48
+_COMPARED_ROWS = 1000
 
 
 def blocks(
@@ -43,7 +45,7 @@ def blocks(
     raw_blocks: Iterable[Block]
     match layout.container:
         case "text":
-            raw_blocks = text_blocks(path, layout, start, end, line, size_bytes)
+            raw_blocks = text_blocks(path, layout, start, end, line, size_bytes, marks_cut_row=True)
         case "workbook":
             raw_blocks = _delimited(containers.sheet_rows(path, layout.packing, layout.sheet), 1, size_bytes)
         case "parquet":
@@ -117,7 +119,14 @@ def parquet_blocks(rows: containers.ParquetRows, size_bytes: int) -> Iterator[Bl
 
 
 def text_blocks(
-    path: Path, layout: Layout, start: int = 0, end: int = END, line: int = 1, size_bytes: int = BLOCK_BYTES
+    path: Path,
+    layout: Layout,
+    start: int = 0,
+    end: int = END,
+    line: int = 1,
+    size_bytes: int = BLOCK_BYTES,
+    *,
+    marks_cut_row: bool = False,
 ) -> Iterator[Block]:
     """Yield the lines of a text file, unpacked and converted to UTF-8. Raises InputError."""
     with containers.unpacked(path, layout.packing) as file:
@@ -126,6 +135,8 @@ def text_blocks(
         chunks = _chunks(file, layout, limit_bytes, size_bytes)
         # A JSON document is read whole, and often has a single line.
         lines = whole_lines(chunks, END if layout.container == "json" else LINE_BYTES_MAX)
+        if marks_cut_row:
+            lines = (Lines(CUT_LINE) if _is_cut(piece.text, path, layout) else piece for piece in lines)
         for first, (data, _) in _whole_rows(lines, _quoting(layout), line):
             if first == 1 and data.startswith(LONG_LINE):  # without it, another line would be the header
                 raise InputError(f"line 1 is {TOO_LONG}", file=path, hint="write one row in each line")
@@ -178,6 +189,17 @@ def count_lines(data: bytes) -> int:
     import numpy as np  # devices without a file do not need it
 
     return int(np.count_nonzero(np.frombuffer(data, np.uint8) == ord("\n")))
+
+
+def _is_cut(text: bytes, path: Path, layout: Layout) -> bool:
+    """Whether a piece of `whole_lines` is a last row that was cut off. See `last_rows`."""
+    if text.endswith(b"\n") or not is_short(text, layout):
+        return False
+    # The start of the file decides, so that the answer does not depend on how the file is divided.
+    lines = (line for _, data in text_blocks(path, layout) for line in data.split(b"\n")[:-1])
+    first_at = layout.first_line - 1
+    first_rows = list(islice(lines, first_at, first_at + _COMPARED_ROWS))
+    return not omits_cells(first_rows[:-1], layout)  # in a small file, the last one is the row in question
 
 
 def _parquet_part(path: Path, layout: Layout, start: int, end: int, size_bytes: int) -> Iterator[Block]:

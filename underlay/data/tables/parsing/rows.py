@@ -18,6 +18,7 @@ from typing import Any, NamedTuple, TypeVar
 from underlay.data.meaning import convert, unit_name
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.opening.blocks import BROKEN_LINE, Block
+from underlay.data.tables.opening.last_rows import CUT_LINE
 from underlay.data.tables.opening.lines import LONG_LINE, TOO_LONG
 from underlay.data.tables.parsing.cells import EMPTY_CELLS, GAP_FIELDS, name_of, number_of, value_parser
 from underlay.data.tables.parsing.error_codes import CodeLog
@@ -33,6 +34,8 @@ _Parsers = list[tuple[str, int, Callable[[str], Any]]]
 DASHES = "-–— "
 _KINDS_MAX = 4096
 """The parsers of so many kinds are kept."""
+_MARKED_LINES = {LONG_LINE.decode(): f"it is {TOO_LONG}", CUT_LINE.decode(): "the file ends within this row"}
+"""The texts that stand for bad lines, and the reason for each."""
 _UNDECODED = re.compile("[\udc80-\udcff]")
 
 # A gateway's export has whole photographs in cells, and the default limit is 128 KiB.
@@ -70,16 +73,15 @@ def cells_of(
     else:
         sign = None if separator == " " else separator
         rows = enumerate((line.split(sign) for line in lines), first)
-    return _without_long_lines(rows, on_bad) if "\0" in text else rows
+    return _without_marked_lines(rows, on_bad) if "\0" in text else rows
 
 
-def _without_long_lines(
+def _without_marked_lines(
     rows: Iterable[tuple[int, list[str]]], on_bad: OnBadRow
 ) -> Iterator[tuple[int, list[str]]]:
-    long_line = [LONG_LINE.decode()]
     for line, cells in rows:
-        if cells == long_line:
-            on_bad(line, f"it is {TOO_LONG}")
+        if len(cells) == 1 and cells[0] in _MARKED_LINES:
+            on_bad(line, _MARKED_LINES[cells[0]])
         else:
             yield line, cells
 
