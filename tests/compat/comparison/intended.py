@@ -88,6 +88,31 @@ INTENDED: list[Intended] = [
     Intended("Headings such as `0.5 m` are no row", ("readings",), _has("column: depths and no times")),
     Intended("A column of zones is applied", ("readings", "times", "warnings"), _has("column: zone")),
     Intended("A phase is no unit", ("readings",), _has("heading: unit and phase")),
+    Intended(
+        "Each column headed `Value` is a kind", ("readings", "warnings"), _has("channels: equal headings")
+    ),
+    Intended(
+        "A channel with its own times is a question",
+        _REFUSED,
+        _refused_with("have different times", "channels: own times", "channels: equal headings and own"),
+    ),
+    Intended(
+        "A time without the offset of the others is a question",
+        _REFUSED,
+        _refused_with("only some times have a zone", "offset: missing"),
+    ),
+    Intended(
+        "`data look` reports that question as a warning",
+        ("warnings",),
+        lambda comparison: (
+            comparison.case.has("offset: missing") and "ambiguous-timezone" in comparison.new["warnings"]
+        ),
+    ),
+    Intended(
+        "A short last row without a line end is a bad row",
+        ("readings",),
+        _has("end: within a number", "rows: last one cut off"),
+    ),
     Intended("A serial number is no reading", ("readings", *_REFUSED), _has("column: serial number")),
     Intended("A repeated stretch of rows counts once", ("readings",), _has("rows: appended download")),
     Intended("A regular series has one row for each instant", ("readings",), _left_out_a_repeated_row),

@@ -8,7 +8,7 @@ import io
 import json
 from collections.abc import Iterator
 from dataclasses import dataclass, field
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from functools import partial
 from random import Random
 
@@ -80,7 +80,7 @@ def cases() -> Iterator[Case]:
         sheet = SAMPLES[sample]()
         random = Random(f"{SEED} {sample} {names}")
         for name in names:
-            VARIATIONS[name](sheet, random)
+            (VARIATIONS | SINGLE_VARIATIONS)[name](sheet, random)
         for reader in READERS:
             yield Case(
                 reader, frozenset([f"sample: {sample}", *names]), sheet.content(), {"options": sheet.options}
@@ -94,6 +94,8 @@ def _recipes() -> Iterator[tuple[str, list[str]]]:
     for name in VARIATIONS:
         for sample in Random(f"{SEED} {name}").sample(list(SAMPLES), SAMPLES_PER_VARIATION):
             yield sample, [name]
+    for name in SINGLE_VARIATIONS:
+        yield "nursery", [name]
     random = Random(SEED)
     for _ in range(COMBINATIONS):
         # Two variations of one family, such as two separators, would undo each other.
@@ -269,6 +271,30 @@ def _extra_column(heading, cell_of):
     return vary
 
 
+def _second_channel(time_heading, value_heading, delay):
+    """Replace the columns with two pairs of a time and a value."""
+
+    def vary(sheet, _random):
+        sheet.headings = [time_heading.format(1), value_heading.format(1)]
+        sheet.headings += [time_heading.format(2), value_heading.format(2)]
+        times = [row[sheet.time_at] for row in sheet.rows]
+        sheet.rows = [[time, n + 0.5, time + delay, n + 100.5] for n, time in enumerate(times)]
+        sheet.time_at, sheet.values_at = 0, [1, 3]
+
+    return vary
+
+
+def _one_time_without_offset(sheet, _random):
+    sheet.time_format = "%Y-%m-%dT%H:%M:%S+02:00"
+    last_row = sheet.rows[-1]
+    last_row[sheet.time_at] = f"{last_row[sheet.time_at]:%Y-%m-%dT%H:%M:%S}"
+
+
+def _cut_in_number(sheet, _random):
+    sheet.rows[-1][sheet.values_at[0] :] = [2.0]
+    sheet.has_last_line_end = False
+
+
 def _date_and_time(sheet, _random):
     sheet.headings[sheet.time_at] = "Date"
     sheet.headings.append("Time")
@@ -418,3 +444,11 @@ FAMILIES = {
 }
 """The families that need whole rows come before `rows`, because variations are applied in this order."""
 VARIATIONS = {f"{family}: {name}": vary for family in FAMILIES for name, vary in FAMILIES[family].items()}
+SINGLE_VARIATIONS = {
+    "channels: equal headings": _second_channel("Time", "Value", timedelta()),
+    "channels: equal headings and own times": _second_channel("Time", "Value", timedelta(minutes=5)),
+    "channels: own times": _second_channel("time{}", "level{}", timedelta(minutes=5)),
+    "offset: missing in one row": _one_time_without_offset,
+    "end: within a number": _cut_in_number,
+}
+"""These need a time in each row and two columns of values, so they are applied alone, to one sample."""

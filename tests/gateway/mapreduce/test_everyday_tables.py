@@ -166,3 +166,64 @@ def test_many_files_of_several_blocks_are_grouped_by_the_style_of_all_their_rows
         path.write_text(f"time;temperature\n{rows}{late_row}2025-05-01T00:00Z;21\n")
     ((usual, with_comma),) = grouped(paths, TableOptions())
     assert (len(usual.paths), with_comma.paths) == (17, [paths[7]])
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "Time,Value,Value;2025-05-14T10:00Z,1,7",
+        "Time,Value (°C),value (%);2025-05-14T10:00Z,1,7",
+        "Time,Reading,Reading;2025-05-14T10:00Z,1,7",
+        "Time,Value,Time,Value;2025-05-14T10:00Z,1,2025-05-14T10:00Z,7",
+        "Time,Value,Value;2025-05-14T10:00Z,1,7;Time,Value,Value,Note;2025-05-14T10:30Z,1,7,ok",
+    ],
+)
+def test_each_column_with_the_heading_of_the_value_is_a_kind(files, text):
+    assert column(run("hourly", files(text), kind="*"), "mean") == [1, 7]
+
+
+@pytest.mark.parametrize(
+    ("text", "results"),
+    [
+        (
+            "Time,Value,Time,Value;2025-05-14T10:00Z,1,2025-05-14T14:00Z,7",
+            [([10], [1]), ([14], [7]), ([10, 10], [1, 7])],
+        ),
+        (
+            "time1,value1,time2,value2;2025-05-14T10:00Z,1,2025-05-14T14:00Z,7",
+            [([10], [1]), ([14], [7]), ([10, 10], [1, 7])],
+        ),
+        ("time,kind,value,value;2025-05-14T10:00Z,rain,1,7", [([10], [1]), ([10], [7])]),
+        (
+            "time,kind,value,time,kind,value;2025-05-14T10:00Z,rain,1,2025-05-14T14:00Z,wind,7",
+            [([10], [1]), ([14], [7])],
+        ),
+    ],
+)
+def test_repeated_values_that_do_not_fit_one_table_stop_a_job(files, text, results):
+    outcomes = answers("hourly", files(text), kind="*")
+    assert [(hours(outcome), column(outcome, "mean")) for outcome in outcomes] == results
+
+
+def test_each_repeated_value_goes_with_its_own_device(files):
+    outcomes = answers("hourly", files("time,device,value,device,value;2025-05-14T10:00Z,a,1,b,7"), kind="*")
+    results = [(column(outcome, "device"), column(outcome, "mean")) for outcome in outcomes]
+    assert results == [(["a"], [1]), (["b"], [7])]
+
+
+@pytest.mark.parametrize(
+    ("rows", "mean", "is_cut"),
+    [
+        (["21.5,50", "21.5,50", "21.5,50", "2"], 21.5, True),
+        (["21.5,50", "21.5,50", "21.5,50", "2\0\0"], 21.5, True),
+        (["21.5,50", "21.5,50", "21.5,50", "2,50"], 16.625, False),
+        (["21.5,50", "21.5,50", "21.5,50", "2,"], 16.625, False),
+        (["21.5", "21.5,50", "21.5", "2"], 16.625, False),
+        (["21.5", "2"], 11.75, False),
+    ],
+)
+def test_a_short_last_row_without_a_line_end_is_bad_unless_such_rows_are_usual(files, rows, mean, is_cut):
+    lines = [f"2025-05-14T10:0{minute}Z,{row}" for minute, row in enumerate(rows)]
+    outcome = run("hourly", files(";".join(["time,temperature,humidity", *lines])))
+    assert column(outcome, "mean") == [mean]
+    assert ("bad-records" in warnings(outcome)) == is_cut

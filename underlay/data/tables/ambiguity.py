@@ -47,7 +47,7 @@ class Choice(msgspec.Struct, frozen=True):
 class Question(msgspec.Struct, frozen=True):
     """An ambiguity in a table. Only a job that depends on the answer raises `Ambiguous`."""
 
-    about: Literal["date", "device", "time", "time column", "value"]
+    about: Literal["channel", "date", "device", "time", "time column", "value"]
     problem: str
     choices: tuple[Choice, ...]
     likely: tuple[int, ...] = ()

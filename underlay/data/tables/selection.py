@@ -149,6 +149,8 @@ def _affects(question: Question, layout: Layout, missed: MissedKeys, wanted: Wan
         read = columns_read(layout, wanted)
         if read and read.isdisjoint(question.columns):
             return False
+    if question.about == "channel":
+        return True
     if question.about == "date":
         return wanted.needs_dates
     if question.about == "time":

@@ -70,6 +70,13 @@ def test_a_growing_log_counts_once(service, load, header, options):
     assert load({"week3.csv": header + WEEK_2}).new == 0
 
 
+def test_a_row_that_was_cut_off_is_imported_once_it_is_complete(load):
+    text = "time,temperature,humidity\n" + "".join(f"2025-05-01T1{n}:00Z,21.5,50\n" for n in range(4))
+    assert load({"shed.csv": text.removesuffix("1.5,50\n")}).new == 6
+    again = load({"shed.csv": text})
+    assert (again.new, again.known) == (2, 6)
+
+
 def test_overlapping_influx_exports_count_once(load):
     def export(hours):
         bounds = f"2025-05-01T0{hours[0]}:00:00Z,2025-05-01T0{hours[-1]}:59:00Z"
@@ -347,3 +354,18 @@ def test_importing_again_adds_only_the_longer_rows_that_an_earlier_release_skipp
     load({"station.csv": "".join(row for row in rows if row.count(",") == 2)}, columns=columns)
     again = load({"station.csv": "".join(rows)}, columns=columns)
     assert (again.new, again.known) == (4, 20)
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "Time,Value,Time,Value\n2025-05-01T10:00Z,1,2025-05-01T14:00Z,7\n",
+        "time,kind,value,kind,value\n2025-05-01T10:00Z,rain,1,wind,7\n",
+    ],
+)
+def test_two_channels_with_equal_headings_are_imported_one_by_one(load, text):
+    with pytest.raises(Ambiguous) as raised:
+        load({"shed.csv": text})
+    imports = [load({"shed.csv": text}, columns=each.options.columns) for each in raised.value.choices[:2]]
+    assert [each.new for each in imports] == [1, 1]
+    assert imports[0].kinds != imports[1].kinds

@@ -122,6 +122,8 @@ def assign(
         notes += channel_clocks or table.about_rival_times(rivals)
         questions = table.channel_questions(fields) if channel_clocks else table.time_questions(rivals)
         layout = replace(layout, questions=(*layout.questions, *questions))
+    if shape == "readings":
+        layout = replace(layout, questions=(*layout.questions, *table.value_questions()))
     layout = replace(layout, shape=shape, diagnostics=tuple(notes))
     layout = _with_roles(layout, table, fields, options, stem)
 
@@ -350,7 +352,7 @@ class _Table:
                 # An empty column can be the device only if its heading is exactly `device`.
                 free = [at for at in free if at in filled or self._names[at] == "device"]
             at = by_spelling(role, self._names, free)
-            if role == "value" and self._takes_named_value(at):
+            if role == "value" and (self._takes_named_value(at) or self._has_channels(at)):
                 continue
             if at < 0:
                 continue
@@ -362,6 +364,24 @@ class _Table:
                 raise InputError(f"the table has the column {self._names[at]!r}", key=f"--{role}", hint=hint)
             self.roles[role] = at
             self.free.remove(at)
+
+    def _namesakes(self, at: int) -> list[int]:
+        """A column and the free, filled ones with the same heading, apart from case and units."""
+        key = heading_key(self._names[at])
+        others = (other for other in self.guessable if heading_key(self._names[other]) == key)
+        return sorted({at, *(other for other in others if any(self._sample[other]))})
+
+    def _has_channels(self, value_at: int) -> bool:
+        """Whether the value's heading recurs, as in `Time,Value,Value`, and each such column is a kind.
+
+        That is not so if the rows name their kinds, or name a device for each value.
+        """
+        if value_at < 0 or not self.wide:
+            return False
+        if "device" in self.roles and len(self._namesakes(self.roles["device"])) > 1:
+            return False
+        values = self._namesakes(value_at)
+        return len(values) > 1 and all(map(self._has_readings, values))
 
     def _takes_named_value(self, generic_at: int) -> bool:
         """Prefer a column that is named like a kind to one with a generic heading such as `state`.
@@ -606,7 +626,7 @@ class _Table:
         choices = []
         mistimed: list[int] = []
         for clock, end in pairwise([*clocks, len(self._names)]):
-            channel = [field for field in fields if clock < field.at < end]
+            channel = [field for field in distinct_fields(fields) if clock < field.at < end]
             if not channel:
                 continue
             kinds = ",".join(f"{field.name.replace(',', '')}={field.at + 1}" for field in channel)
@@ -619,6 +639,30 @@ class _Table:
             choices.append(Choice(f"all values have the time in column {time + 1}", options))
             problem = "the columns of values have different times"
             yield Question("time column", problem, tuple(choices), columns=tuple(mistimed))
+
+    def value_questions(self) -> Iterator[Question]:
+        """Ask which column is the value if its heading recurs in a long table.
+
+        In `time,kind,value,kind,value`, the second value goes with the second kind.
+        """
+        value_at = self.roles.get("value")
+        if value_at is None or value_at in self._stated or self._known:
+            return
+        values = self._namesakes(value_at)
+        if len(values) == 1:
+            return
+        roles = dict(self.roles)
+        if len(self.time) == 1:
+            roles["t_event"] = self.time[0]
+        namesakes = {role: self._namesakes(at) for role, at in roles.items()}
+        repeated = {role: places for role, places in namesakes.items() if len(places) == len(values)}
+        choices = []
+        for n, at in enumerate(values):
+            columns = ",".join(f"{role}={places[n] + 1}" for role, places in repeated.items())
+            choices.append(Choice(f"the value is column {at + 1}", TableOptions(columns=columns)))
+        problem = f"several columns have the heading {self._names[value_at]!r}"
+        # A second value may stay a field of the first, but not if it has its own kind, device or time.
+        yield Question("channel" if len(repeated) > 1 else "value", problem, tuple(choices))
 
     def channel_clocks(self, fields: Sequence[Field]) -> Iterator[Diagnostic]:
         """Warn if there are more times between the columns of values, as with a clock for each channel."""

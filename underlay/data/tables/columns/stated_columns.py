@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from difflib import get_close_matches
 
@@ -60,7 +61,8 @@ def check_kinds(kinds: dict[str, int], roles: dict[str, int], sample: Columns, o
         similar_roles = get_close_matches(kind.lower(), list(SPELLINGS), n=1, cutoff=similarity_min)
         similar_roles += [role for role in ("t_event", "device") if kind.lower() in SPELLINGS[role].split()]
         problem = f"{kind!r} is not one of {', '.join(SPELLINGS)}"
-        if similar_roles:
+        is_numbered_value = numeric and re.fullmatch(r"value_?\d+", kind.lower())
+        if similar_roles and not is_numbered_value:
             raise InputError(problem, key="--columns", hint=f"did you mean {similar_roles[0]}?")
         if "kind" in roles or "value" in roles:
             raise InputError(problem, key="--columns", hint="use value=COLUMN, or KIND=COLUMN for each kind")

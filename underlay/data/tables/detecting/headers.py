@@ -159,7 +159,7 @@ def with_sections(path: Path, layout: Layout) -> Layout:
             continue
         _check_needed_columns(layout, line, names)
         current = names
-        places = tuple(names.index(name) if name in names else -1 for name in layout.names)
+        places = _places_in(names, layout.names)
         sections.append((line, len(names), places))
         unused = {name: line for name in names if name and name not in layout.names} | unused
     for name, line in unused.items():
@@ -195,6 +195,12 @@ def _later_headers(path: Path, layout: Layout, heading: str) -> Iterator[tuple[i
                 has_heading = any(heading in cell for cell in cells)
             if has_heading:
                 yield line, tuple(map(name_of, cells))
+
+
+def _places_in(later: tuple[str, ...], first: tuple[str, ...]) -> tuple[int, ...]:
+    """Where a later header has each heading of the first, or -1. Equal headings keep their order."""
+    places = {name: iter([at for at, other in enumerate(later) if other == name]) for name in first}
+    return tuple(next(places[name], -1) for name in first)
 
 
 def _check_needed_columns(layout: Layout, line: int, names: tuple[str, ...]) -> None:
