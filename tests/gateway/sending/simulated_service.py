@@ -78,7 +78,7 @@ class SimulatedService(FakeService):
         store.do = do
         frames = [Keys([(*item, 0) for item in sorted(backup.items())])]
         with pytest.MonkeyPatch.context() as patch:
-            patch.setattr(online_restore, "read", lambda _: frames)
+            patch.setattr(online_restore, "read", lambda *_: frames)
             writer = Restorer(pack=False, merge=merge).write
             asyncio.run(online_restore._fill(SimpleNamespace(store=store), None, writer))
 

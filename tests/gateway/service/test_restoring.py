@@ -45,7 +45,7 @@ class Target(Store):
         restorer = Restorer(pack=pack, merge=merge)
         with pytest.MonkeyPatch.context() as patch:
             patch.setattr(
-                online_restore, "read", lambda _: [Keys([(*item, 0) for item in sorted(backup.items())])]
+                online_restore, "read", lambda *_: [Keys([(*item, 0) for item in sorted(backup.items())])]
             )
             patch.setattr(online_restore, "BATCH_KEYS", 4)
             patch.setattr("gateway.service.kv_commands.restorer.BATCH_KEYS", 7)

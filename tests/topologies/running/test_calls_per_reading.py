@@ -46,10 +46,10 @@ def calls(monkeypatch):
 @pytest.mark.parametrize(
     ("architecture", "profile", "expected"),
     [
-        ("unconfirmed", "802.15.4", 245),
-        ("star", "ideal", 520),
-        ("star", "wifi-good", 684),
-        ("caching", "wifi-good", 500),
+        ("unconfirmed", "802.15.4", 223),
+        ("star", "ideal", 485),
+        ("star", "wifi-good", 642),
+        ("caching", "wifi-good", 483),
         ("gossip", "wifi-good", 1714),
     ],
 )

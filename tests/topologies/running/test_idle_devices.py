@@ -5,7 +5,8 @@ from topologies.metrics.ledger.frame_loss import FrameLoss
 from topologies.metrics.ledger.reachability import Reachability
 from underlay.access.channel import ChannelBase
 from underlay.access.link_usage import ChannelMeter
-from underlay.simulation.peaks import HostPeaks
+from underlay.simulation.host import Host
+from underlay.simulation.usage import Meters
 from underlay.tracing.trace import read_trace
 
 SPEC = {
@@ -31,11 +32,13 @@ def record_calls(monkeypatch, owner, name):
 
 
 def test_only_changed_hosts_and_hearers_are_metered(tmp_path, monkeypatch):
-    hosts = record_calls(monkeypatch, HostPeaks, "take")
+    readings = record_calls(monkeypatch, Meters, "read")
+    hosts = record_calls(monkeypatch, Host, "usage")
     hearers = record_calls(monkeypatch, ChannelMeter, "read")
-    topologies.run(SPEC, "star", fabric="simulation", report=False, out=tmp_path / "run")
-    visits = {"seconds": len(hosts), "hosts": sum(map(len, hosts)), "hearers": sum(map(len, hearers))}
-    assert visits == {"seconds": 1252, "hosts": 668, "hearers": 166}
+    run = topologies.run(SPEC, "star", fabric="simulation", report=False, out=tmp_path / "run")
+    assert len(readings) == sum(record["event"] == "usage-interval" for record in run.trace())
+    visits = {"readings": len(readings), "hosts": len(hosts), "hearers": sum(map(len, hearers))}
+    assert visits == {"readings": 345, "hosts": 636, "hearers": 166}
 
 
 def test_a_pair_that_is_listed_twice_is_metered_once(tmp_path):

@@ -229,7 +229,7 @@ def restore(monkeypatch):
                 meanwhile()
 
         items = [(key, value, 0) for key, value in backup.tier.items().items()]
-        monkeypatch.setattr(online_restore, "read", lambda _: [Keys(items)])
+        monkeypatch.setattr(online_restore, "read", lambda *_: [Keys(items)])
         asyncio.run(online_restore._fill(SimpleNamespace(store=SimpleNamespace(do=do)), None, write_batch))
 
     return run
