@@ -28,7 +28,7 @@ def test_the_warning_states_the_readings_and_their_cost():
     )
 
 
-@pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize("path", sorted(EXAMPLES.rglob("*.toml")), ids=lambda path: path.stem)
 def test_no_example_or_lesson_gets_the_warning(path):
     assert warnings_of(path) == []

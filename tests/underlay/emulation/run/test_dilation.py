@@ -28,7 +28,6 @@ def timeout_s(address):
 server = socket.create_server(("", 9000))
 found = {"factor": os.environ["BIRDHOUSE_DILATION"]}
 if os.environ["BIRDHOUSE_DEVICE"] == "a":
-    time.sleep(4)
     found |= {"open": timeout_s(("b", 9000)), "silent": timeout_s(("c", 9000))}
     json.dump(found, open("found.json", "w"))
 time.sleep(1000)
@@ -37,13 +36,14 @@ ESTABLISHED, SYN_SENT = 1, 2
 
 
 def test_delays_timers_faults_and_tcp_follow_the_factor(tmp_path):
-    program = (ProgramPlan("timers", (sys.executable, "-c", READ_TIMERS)),)
+    command = (sys.executable, "-c", READ_TIMERS)
+    after_the_crash = ProgramPlan("timers", command, start_s=0.75)
     run_plan = plan(
         line("abc", LinkSpec(delay_ms=40)),
         {"a": lambda: Caller("b/echo", period_s=0.2)},
         3.0,
         faults=((0.5, Crash("c")),),
-        programs={"a": program, "b": program},
+        programs={"a": (after_the_crash,), "b": (ProgramPlan("timers", command),)},
         route_convergence_s=0.1,
     )
     Emulation().run(run_plan, tmp_path, verify=False, dilation=4)
