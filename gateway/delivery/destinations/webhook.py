@@ -4,8 +4,8 @@ A failed message is retried on its own. A rate limit, however, applies to the wh
 messages wait for the pause to end, and leave one at a time. Notices of silence go first, so that readings
 cannot use up the few requests that are allowed.
 
-A device's later messages wait behind a failed one, so the attempts that reach the webhook are limited. While
-the webhook is unreachable or asks for a pause, no other message would get through, and there is no limit.
+A device's later messages wait behind a failed one, so a message is given up after `ATTEMPTS_MAX` bad answers.
+Attempts do not count while the webhook is unreachable or asks for a pause: nothing else would get through.
 """
 
 from __future__ import annotations
@@ -80,6 +80,8 @@ class _RateLimit(msgspec.Struct):
     held: list[_Pending] = []
     paused_until_s: float | None = None
     pause_s: float = PAUSE_S
+    released_token: int | None = None
+    """The message that left last. Only its answer releases the next, not a late one from before the pause."""
 
 
 class Webhooks(Driver):
@@ -117,7 +119,7 @@ class Webhooks(Driver):
         else:
             self._finish(ctx, pending, message.outcome, message.problem)
         limit = self._limits.get(pending.post.destination)
-        if limit and limit.paused_until_s is None:
+        if limit and limit.paused_until_s is None and message.token == limit.released_token:
             limit.pause_s = PAUSE_S
             self._release_one(ctx, pending.post.destination)
         return True
@@ -126,9 +128,9 @@ class Webhooks(Driver):
         if not (isinstance(timer, tuple) and timer[0] == ENDPOINT):
             return False
         match timer[1]:
-            case int(token):
+            case int(token):  # a message is due again
                 self._send(ctx, self._pending[token])
-            case str(name):
+            case str(name):  # a webhook's pause has ended
                 self._limits[name].paused_until_s = None
                 self._release_one(ctx, name)
         return True
@@ -170,9 +172,11 @@ class Webhooks(Driver):
         ctx.set_timer((ENDPOINT, name), limit.paused_until_s - ctx.now)
 
     def _release_one(self, ctx: Context, name: str) -> None:
-        held = self._limits[name].held
-        if not held:
+        limit = self._limits[name]
+        if not limit.held:
             del self._limits[name]
             return
-        held.sort(key=lambda pending: (not pending.is_notice, pending.post.token))
-        ctx.send(ENDPOINT, held.pop(0).post)
+        limit.held.sort(key=lambda pending: (not pending.is_notice, pending.post.token))
+        post = limit.held.pop(0).post
+        limit.released_token = post.token
+        ctx.send(ENDPOINT, post)
