@@ -252,6 +252,11 @@ def test_a_file_of_only_broken_lines_is_refused_with_the_cause():
         pytest.param("wren,hedge\nrobin,gate\ntit,gate\n", 2, True, id="only words"),
         pytest.param("wren,3\nrobin,5\ntit,2\n", 2, True, id="a small number"),
         pytest.param("wren,,\nrobin,0.75,gate\ntit,0.5,gate\n", 2, True, id="a mostly empty row"),
+        pytest.param("Garden survey,\nspecies,count\nrobin,3\nwren,4\n", 2, False, id="a padded title"),
+        pytest.param("Garden survey,\n,\nspecies,count\nrobin,3\n", 1, False, id="a title and a gap"),
+        pytest.param(",count\nrobin,3\nwren,4\n", 2, False, id="no heading for the index"),
+        pytest.param("species,\nrobin,3\nwren,4\n", 2, True, id="no heading for the values"),
+        pytest.param("wren,\nrobin,3\nwren,4\n", 2, True, id="a first row without a value"),
     ],
 )
 def test_no_first_row_is_lost_silently(text, rows, is_said):

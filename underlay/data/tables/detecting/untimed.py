@@ -83,7 +83,7 @@ def about_unread_times(path: Path, layout: Layout) -> Iterator[Diagnostic]:
 def untimed_outline(path: Path, options: TableOptions) -> Layout:
     """Find the header of a table without times. Raises InputError.
 
-    Without times, any row of words looks like a header. So only the first row of full width can be one.
+    Without times, any row of words looks like a header. So only the first row that is no title can be one.
     """
     if options.header_line:
         return outline(path, options)
@@ -101,10 +101,9 @@ def untimed_outline(path: Path, options: TableOptions) -> Layout:
         filled = list(filter(str.strip, cells))
         if not filled or filled[0].startswith("# "):
             continue
-        is_full = len(filled) > width / 2 or len(cells) == width == 2
-        if not is_full:
-            continue
         below = [row for at, row in rows.items() if at > line]
+        if _is_title(cells, below, width):
+            continue
         role = role_of_first_row(cells, below)
         shown = f"line {line}, {numbered.separator.join(cells)!r:.60},"
         if role == "data":
@@ -127,6 +126,22 @@ def untimed_outline(path: Path, options: TableOptions) -> Layout:
             layout = layout.noting(rules.HEADER_GUESSED(f"{shown} is read as the header", _ALL_ARE_DATA))
         return layout
     return numbered
+
+
+def _is_title(cells: list[str], below: list[list[str]], width: int) -> bool:
+    """Whether a row is a title, which fills at most half of the table's columns.
+
+    In a table of two columns, one empty cell may also be a missing heading or value, as in pandas' `,count`.
+    There, a row is a title only if a header follows it.
+    """
+    if len(list(filter(str.strip, cells))) > width / 2:
+        return False
+    if not len(cells) == width == 2:
+        return True
+    filled_below = [row for row in below if "".join(row).strip()]
+    if not filled_below or not cells[0].strip():
+        return False
+    return role_of_first_row(filled_below[0], filled_below[1:]) == "header"
 
 
 def _from_line(numbered: Layout, line: int, rows: dict[int, list[str]]) -> Layout:
