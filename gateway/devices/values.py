@@ -17,14 +17,23 @@ _SUMMARIZED_BYTES_MAX = 64 * 1024
 
 
 def has_value(observation: Observation) -> bool:
-    """Whether an observation is a valid reading. A failed sensor sends a gap record, or null as its value."""
+    """Whether an observation is a valid reading, and not that of a failed sensor.
+
+    A sensor has failed if its value is null, as in a gap record. The value of an object is its field `value`,
+    or else the field that is named like the kind. An object without either has failed if all fields are null.
+    """
     payload = observation.payload
     if not _MAP_OR_ARRAY.match(payload):
         return payload != _NIL
-    if _NIL not in payload or len(payload) > _SUMMARIZED_BYTES_MAX or is_event(payload):
+    if _NIL not in payload:  # Without this byte nothing is null, so there is no need to decode.
+        return True
+    if len(payload) > _SUMMARIZED_BYTES_MAX or is_event(payload):
         return True
     fields = whole_value(payload)
-    if not isinstance(fields, dict) or value_candidates(payload):  # Several numbers are no failure.
+    if not isinstance(fields, dict):
+        return True
+    if value_candidates(payload):
+        # The gateway noted that several fields could be the value. The sensor works, although none is chosen.
         return True
     for name in ("value", observation.kind):
         if name in fields:

@@ -90,7 +90,7 @@ class NetworkFile(Shape, frozen=True, tag="file", kw_only=True):
         graph = read_file(self.file, folder, seed, options)
         hub = add_hub(graph, self.hub, options.crs) if isinstance(self.hub, HubPosition) else str(self.hub)
         if graph.survey and graph.survey.columns:
-            graph.sort()
+            graph.sort()  # The order of a survey's rows must not change the result.
         convert = partial(
             to_layout,
             hub=hub,
@@ -133,7 +133,7 @@ class Custom(Shape, frozen=True, tag="custom", kw_only=True):
     """
     names: tuple[str, ...] | None = None
     """All devices except the sink. By default they are the names in the links and channels.
-    It may omit `hub` and `relays`, if a link or channel names them.
+    It may omit the hub and the relays, if a link or channel names them.
     """
     hub: str | None = None
     """The central device. By default: the first of `names`, the device called `hub`, or else a guess that the
@@ -227,7 +227,8 @@ class Custom(Shape, frozen=True, tag="custom", kw_only=True):
             raise InputError("the network needs one hub and at least one birdhouse", key=key, hint=hint)
         for role, field in (("birdhouse", "birdhouses"), ("relay", "relays")):
             stated = getattr(self, field)
-            if isinstance(stated, int) and stated not in (counts[role], getattr(Custom(), field)):
+            default = getattr(Custom(), field)  # A spec that omits the key has this value.
+            if isinstance(stated, int) and stated not in (counts[role], default):
                 problem = f"is {stated}, but the network names {counts[role]}"
                 raise InputError(problem, key=f"network.{field}", hint="remove it")
 

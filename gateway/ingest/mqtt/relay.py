@@ -271,7 +271,7 @@ class Relay:
                 self._subscriptions.subscribe(filters)
             else:
                 self._subscriptions.filters.difference_update(filters)
-            if self._bridge:
+            if self._bridge:  # These packets are part of its greeting; `BridgeReplay` explains the term.
                 packet_id = int.from_bytes(body[:2])
                 self._bridge.on_greeting(packet_id)
         return _Held(header, body)
@@ -289,6 +289,7 @@ class Relay:
     def _origin(self, publication: Publication) -> Origin:
         if not self._bridge:
             return Origin.LIVE
+        # A bridge announces its state on the topic of its last will, whenever it connects.
         if publication.qos and publication.topic.encode() == self._login.will_topic:
             self._bridge.on_greeting(publication.packet_id)
         elif self._bridge.may_be_replay(publication):
@@ -310,7 +311,8 @@ class Relay:
         if decided is not None and decided.refusal:
             await self._on_refused(decided, packet.qos)
         else:
-            # mosquitto is about to acknowledge it, which frees its packet identifier.
+            # mosquitto is about to acknowledge it, which frees its packet identifier. A client that has left
+            # may miss the acknowledgement, so its identifier is kept to recognise the resent message.
             if packet.qos == 1 and self._forwarding and not self._client_left:
                 self._shared.node.complete(self._session, packet.packet_id)
             if packet.stored:

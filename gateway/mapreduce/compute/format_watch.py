@@ -1,6 +1,8 @@
-"""Finds what the format of a map task's input says against the job's result. It never calls the job's code.
+"""Finds reasons to distrust a job's result in the format of a map task's input, such as a guessed year.
 
-Tasks report this, so that it reaches every client, also one that cannot see the files.
+One such reason is a total over Camtrap DP's *observation levels*, which list each animal twice (see
+`gateway.mapreduce.inputs.levels`). Tasks report what they find as facts, so that it reaches every client,
+also one that cannot see the files. This module never calls the job's code.
 """
 
 from __future__ import annotations
@@ -50,7 +52,10 @@ def with_format_facts(
     view: StoredView,
     scratch: Scratch,
 ) -> Facts:
-    """Add the warnings and observation levels of some files, or of a scratch file of stored readings."""
+    """Add a split's warnings, and the observation levels that the job may have added up.
+
+    `split` is a part of the input files, or the name of a scratch file with stored readings.
+    """
     warnings = list(about_degrees(job, facts.units))
     if follows_input(job):
         warnings.append(_INTERVAL_NOTE)
@@ -62,7 +67,8 @@ def with_format_facts(
         for layout in filter(None, (file.layout for file in split.files)):
             warnings += [warning for warning in layout.diagnostics if warning.code == YEAR_GUESSED.code]
         levels = _levels_in_files(split, job, wanted)
-    if _may_add_up_levels(job, wanted):  # only then is the split read again
+    # `levels` is a generator, so the split is read again only in this case.
+    if _may_add_up_levels(job, wanted):
         facts = replace(facts, added_levels=tuple(sorted(set(LEVELS).intersection(levels))))
         if facts.added_levels:
             facts = replace(facts, level_sum_by=_level_sum_by(source, job))
@@ -70,7 +76,10 @@ def with_format_facts(
 
 
 def _check_only_interval_ends(name: str, job: Job, wanted: Wanted, scratch: Scratch) -> None:
-    """Raise BadFile if the job selects other stored series too. The catalogue does not list live ones."""
+    """Raise BadFile if the job also selects a stored series whose times do not end intervals.
+
+    Only a task can tell, because the catalogue of imports does not list the series that devices send.
+    """
     with scratch.reading(name) as file:
         series = dict.fromkeys((stored.id.device, stored.kind) for stored in observations_in(file))
     for device, kind in series:
@@ -87,6 +96,11 @@ def _may_add_up_levels(job: Job, wanted: Wanted) -> bool:
 
 
 def _level_sum_by(source: JobSource, job: Job) -> str | None:
+    """The setting `by` that would keep the levels apart, such as `device,observationLevel`.
+
+    Only the ready-made job `count` has that setting, so the result is "" for other jobs. It is None if the
+    job computes no sum.
+    """
     assert isinstance(job.operator, Grouping)
     if not any(isinstance(column.aggregate, Sum) for column in job.operator.columns):
         return None
@@ -101,13 +115,13 @@ def _levels_in_files(split: FileSplit, job: Job, wanted: Wanted) -> Iterator[str
         if layout is None:
             continue
         column = level_column(layout.names)
-        if column or _may_export_levels(file, layout, job):
+        if column or _may_be_export_with_levels(file, layout, job):
             records = records_of_file(file, job.source, lookups=Lookups(wanted))
             for record in cast("Iterator[Record]", records):
                 yield _level_of(record, column)
 
 
-def _may_export_levels(file: FileSplit, layout: Layout, job: Job) -> bool:
+def _may_be_export_with_levels(file: FileSplit, layout: Layout, job: Job) -> bool:
     """Search an export's text, which is much faster than decoding its payloads."""
     if not layout.has_payloads or not fnmatchcase(EVENT_KIND, job.source.kind):
         return False

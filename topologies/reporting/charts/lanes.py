@@ -69,7 +69,7 @@ class Mark(NamedTuple):
 class Lane(NamedTuple):
     name: str
     spans: Sequence[Span] = ()
-    """Later ones are drawn over earlier ones."""
+    """They are drawn style by style, in the order of first use in the chart. Bare outlines come last."""
     marks: Sequence[Mark] = ()
     height_px: float = 20
 
@@ -143,7 +143,8 @@ class _Drawing:
         top_px = self._y_px
         for lane in chart.lanes:
             self._lane(lane, name_letters)
-        self._grid = self._ticks(), top_px, self._y_px
+        ticks_px = self._ticks()
+        self._grid = ticks_px, top_px, self._y_px  # a vertical line at each tick, across all lanes
         self._y_px += _LINE_PX + _GAP_PX
         self._legend()
         omitted = [f"Labels without room: {self._omitted}."] if self._omitted else []

@@ -207,6 +207,8 @@ class Supervisor:
             media = best_media(graph)
             table = route_table(network, routes, with_choices(media, self._routing.media))
             patient = TcpTuning(graph, self._plan.tcp).patient_handshakes
+            # Let users' programs choose TCP's congestion control. On some machines, that works only in the
+            # run's control group, which the commands of `birdhouse exec` must then join.
             self._exec_needs_group = allow_choice(
                 self._hosts_for_users(network), self._groups, self._reactor, self._findings
             )
@@ -249,6 +251,7 @@ class Supervisor:
         """The hosts on which the user's programs or commands are expected."""
         if self._plan.duration_s == inf or self._options.cli:
             return list(network.hosts)
+        # Only Birdhouse's own programs have a dilated version, so the others are the user's.
         return [
             network[name]
             for name, device in self._plan.devices.items()
@@ -304,7 +307,7 @@ class Supervisor:
         # Boot one device of each kind, and import here what they imported. The others then inherit those
         # modules when they are forked.
         first = one_of_each_kind(self._plan.devices)
-        preload(())
+        preload(())  # This imports nothing, but freezes the heap before the first fork.
         self._boot(first, Machine.start_nodes)
         preload({module for name in first for module in self._machines[name].imported})
         self._boot([name for name in self._machines if name not in first], Machine.start_nodes)
@@ -359,6 +362,7 @@ class Supervisor:
             for program in machine.programs:
                 if program.plan.start_s is not None:
                     self.at(program.plan.start_s, partial(start, machine, program.plan.name))
+        # Timers of one time run in order, so this waits until all of the above for t = 0 have run.
         started: list[bool] = []
         self.at(0.0, lambda: started.append(True))
         self._wait(lambda: bool(started) or self._over(), inf)
@@ -384,6 +388,7 @@ class Supervisor:
         self._reactor.at(self._t0_s + t_s, due)
 
     def network_changed(self) -> Callable[[], None]:
+        """Note a change, and return the function to call when the routes have converged."""
         return self._routing.changed()
 
     def _reroute(self, station: str | None) -> int:
@@ -436,6 +441,7 @@ class Supervisor:
         self.at(self.t() + 1.0, self._give_up_if_late)
 
     def _give_up_if_wanted(self, late_ratio: float, pause_ratio: float) -> None:
+        # Both ratios are multiples of the allowed lag: the whole lag, and the part that pauses would cause.
         stop = self._options.stop_if_late
         if callable(stop):
             stop = stop(late_ratio, pause_ratio)
@@ -476,7 +482,7 @@ class Supervisor:
         """Mark the machine as booted, and start its nodes if the run has begun."""
         self._step_done(machine)
         if self._t0_s is not None:
-            self.set_awake(machine, False)
+            self.set_awake(machine, False)  # A sleeper boots with its network off.
             machine.go(self._t0_s)
 
     def set_awake(self, machine: Machine, awake: bool) -> None:
@@ -525,7 +531,8 @@ class Supervisor:
             return
         if event.cause in ("disk-failed", "disk-worn-out"):
             self._notify(f"{machine.name}: {sentence}")
-        elif event.program == NODES or self._plan.duration_s == inf:  # A summary reports a program's exit.
+        elif event.program == NODES or self._plan.duration_s == inf:
+            # The exit of a program in an experiment needs no warning here, because the summary reports it.
             self.warn(machine, sentence)
         self._failures.process_died(machine, event)
 
@@ -574,7 +581,7 @@ class Supervisor:
                 return Answer(environment=self._failures.adopt(machine, Path(request.executable))), ()
             case "output" if machine is not None:
                 return Answer(), machine.program_output()
-            case "enter":
+            case "enter" | "adopt" | "output":
                 return Answer(problem=f"there is no device {request.device!r}"), ()
             case "fault" if self._t0_s is None or self._over():
                 return Answer(problem="cannot inject a fault while the network is starting or stopping"), ()
