@@ -86,6 +86,7 @@ class InputFiles:
         options: TableOptions,
         *,
         keep_conflicts: bool,
+        replaces: bool = False,
         entries: Sequence[ImportEntry] = (),
         source_name: str = "",
         client: ApiClient | None = None,
@@ -99,6 +100,7 @@ class InputFiles:
         self._source = with_table(source, self._memory.options)
         self._plan = InputPlan()
         self._client = client
+        self._replaces = replaces
         self._pages = StoredPages(client) if client else None
         self._earlier_devices = EarlierDevices(client, entries) if client else None
         self._renamed: list[Path] = []
@@ -214,8 +216,12 @@ class InputFiles:
         return self._earlier_devices.renamed(layouts)
 
     def _with_stored_codes(self, file: InputFile) -> InputFile:
+        """Keep the error codes that the store already has, unless the import replaces them.
+
+        Events are never replaced, so one that lost its code would be stored a second time.
+        """
         assert file.table.layout is not None
-        if self._pages is None:
+        if self._pages is None or (self._replaces and file.table.layout.shape != "events"):
             return file
         times_s = stored_code_times(self._pages, file.table.file, file.table.layout, self._stored_tables)
         table = replace(file.table, layout=replace(file.table.layout, coded_times_s=times_s))

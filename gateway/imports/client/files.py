@@ -127,7 +127,13 @@ def run_import(
         report([rules.SCHEMA_REMEMBERED(f"the schemas of earlier imports are not used: {error}")])
         client = None
     inputs = InputFiles(
-        names, table, keep_conflicts=keep_conflicts, entries=entries, source_name=source, client=client
+        names,
+        table,
+        keep_conflicts=keep_conflicts,
+        replaces=replace,
+        entries=entries,
+        source_name=source,
+        client=client,
     )
     try:
         with tempfile.TemporaryDirectory(prefix="birdhouse-import-") as folder:

@@ -47,9 +47,13 @@ def kinds(service):
     return {kind for entry in entries for source in entry.sources for kind in source.kinds}
 
 
-def hours_with_codes(service):
+def stored_rows(service):
     pages = StoredPages(admin_client(service.folder, "", "", None))
-    stored = (row for kind in kinds(service) for page in pages.covering(("box", kind), [0.0]) for row in page)
+    return [row for kind in kinds(service) for page in pages.covering(("box", kind), [0.0]) for row in page]
+
+
+def hours_with_codes(service):
+    stored = stored_rows(service)
     coded = (row for row in stored if re.search("-9999|-5572", str(row["payload"])))  # also as °C from °F
     return sorted((row["t_event"] - START_S) / 3600 for row in coded)
 
@@ -83,6 +87,12 @@ def test_only_rows_that_are_stored_with_a_code_keep_it(service, load, monkeypatc
     assert load(file("all.csv", *range(9))) == 0
     assert load(file("all.csv", *range(12))) > 0
     assert hours_with_codes(service) == [1, 7]
+    load("all.csv", replace=True)
+    are_events = "Confidence" in heading  # which are never replaced
+    assert hours_with_codes(service) == ([1, 7] if are_events else [])
+    instants = [(row["kind"], row["t_event"]) for row in stored_rows(service)]
+    assert len(instants) == len(set(instants))
+    assert load("all.csv") == 0
 
 
 @pytest.fixture
