@@ -71,8 +71,9 @@ def test_a_bound_is_shown_in_the_zone_of_a_table_in_local_time(tmp_path):
     assert not warnings_of(tmp_path, job, [1], code)
 
 
-def test_the_error_value_of_a_campbell_logger_is_no_value(tmp_path):
-    assert "-7999" in warnings_of(tmp_path, "Observations('rain')", [20] * 9 + [-7999], "error-code")
+@pytest.mark.parametrize("code", [-7999, -9900], ids=["a Campbell logger", "NREL's TMY3"])
+def test_the_error_value_of_a_known_source_is_no_value(tmp_path, code):
+    assert str(code) in warnings_of(tmp_path, "Observations('rain')", [20] * 9 + [code], "error-code")
 
 
 def outcome_of(tmp_path, job, text, **options):

@@ -20,7 +20,20 @@ from underlay.data.tables.layout import Field, Layout
 from underlay.diagnostics import Diagnostic
 from underlay.wording import abridged_list
 
-GENERAL_CODES = (-999999, -99999, -32768, -9999.99, -9999.9, -9999, -7999, -6999, -999.99, -999.9, -999)
+GENERAL_CODES = (
+    -999999,
+    -99999,
+    -32768,
+    -9999.99,
+    -9999.9,
+    -9999,
+    -9900,
+    -7999,
+    -6999,
+    -999.99,
+    -999.9,
+    -999,
+)
 DISCONNECTED_CELSIUS = -127
 """What the usual library of the DS18B20 returns if the sensor does not answer."""
 _TEMPERATURE = re.compile(r"(?<!at)temp(?![ol])|celsius|ds18|°[cf]|[℃℉]", re.IGNORECASE)
