@@ -13,6 +13,7 @@ import msgspec
 from gateway.mapreduce.data.records import Record
 from gateway.mapreduce.inputs.payload_units import stated_unit, value_field
 from gateway.observations.formats.reading import is_temperature
+from gateway.observations.readings import value_candidates
 from underlay.data.meaning import base_unit, convert, key_of, plain_names
 
 TEXT_CHARACTERS_MAX = 200
@@ -52,6 +53,13 @@ def main_value(kind: str, payload: bytes) -> MainValue:
     unit = stated_unit(record) or ""
     is_obvious = unit or len(record.fields) == 1 or key_of(str(field)) in plain_names(kind)
     return MainValue(record.fields[field], unit, "" if is_obvious else str(field))
+
+
+def candidates_text(payload: bytes) -> str:
+    """The fields that could be the value of an object without one, such as `interval 60, mm 0.4`."""
+    names = value_candidates(payload)
+    fields = _record("", payload).fields if names else {}
+    return one_line(", ".join(f"{name} {_value_text(fields[name])}" for name in names if name in fields))
 
 
 def one_line(text: str) -> str:

@@ -20,7 +20,7 @@ from typing import Any
 import msgspec
 
 from edge.observation import Observation, ObservationId
-from gateway.delivery.reading_values import main_value, one_line
+from gateway.delivery.reading_values import candidates_text, main_value, one_line
 from gateway.observations.readings import document
 
 PAYLOAD_BYTES_MAX = 4096
@@ -86,8 +86,8 @@ def message_of(observation: Observation) -> dict[str, Any]:
 
 
 def _described(reading: Observation) -> tuple[str, dict[str, Any]]:
-    main = main_value(reading.kind, reading.payload)
-    line = f"{reading.id.device}: {reading.kind} {main.text}".rstrip()
+    text = main_value(reading.kind, reading.payload).text or candidates_text(reading.payload)
+    line = f"{reading.id.device}: {reading.kind} {text}".rstrip()
     return line, document(reading)
 
 

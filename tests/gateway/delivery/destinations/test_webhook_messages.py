@@ -28,6 +28,10 @@ def send(url, observation):
 ALERTS = [
     (notice("my_old_nest", "silent", 60.0), "my_old_nest has gone silent"),
     (reading({"celsius": 31.5}, "temperature"), "my_old_nest: temperature 31.5 °C"),
+    (
+        reading({"interval": 60, "mm": 0.4, "value": None, "$candidates": ["interval", "mm"]}, "rain"),
+        "my_old_nest: rain interval 60, mm 0.4",
+    ),
     (reading({"value": MARKUP}), f"my_old_nest: sign {MARKUP}"),
     (reading({"value": 1, "unit": "<!here>"}), "my_old_nest: sign 1 <!here>"),
     (reading({"value": "a\n# b\x1b"}), "my_old_nest: sign a # b"),
