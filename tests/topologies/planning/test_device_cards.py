@@ -221,6 +221,12 @@ def test_the_answer_has_at_most_three_lines_and_says_if_there_is_more(groups, de
     assert lines[-1].endswith("(more: birdhouse check)") != is_complete
 
 
+def test_the_last_line_names_no_devices_without_one_of_their_defaults():
+    text = "a default that is too long to share its line with the hint"
+    cards = tuple(DeviceCard((f"cam{n}",), (DeviceFact("", text, f"key{n}", True),)) for n in range(4))
+    assert card_lines(cards, 90, str)[-1] == "  (more: birdhouse check)"
+
+
 def shown(*folders):
     return " ".join(" ".join(line.plain for line in screen(shown_runs(folders), folders[0])).split())
 

@@ -22,6 +22,7 @@ _UNCOMPARED = ("schema", "command", "verdict", "has_own_protocol", "diagnostics"
 _PARITY = {True: "within", False: "OUTSIDE", None: ""}
 _UNRELIABLE = "the run is INVALID, so its figures are unreliable"
 _FILE = " (SHA-256)"
+_CHANGE_CHARACTERS_MAX = 400
 
 
 class Change(msgspec.Struct, frozen=True):
@@ -42,6 +43,11 @@ class Setting(msgspec.Struct, frozen=True):
     name: str
     a: Any
     b: Any
+
+    def __str__(self) -> str:
+        """The change for people. Long values, such as every device's sensors, are left out."""
+        change = f"{self.a} → {self.b}"
+        return f"{self.name}: {change if len(change) <= _CHANGE_CHARACTERS_MAX else 'changed (see --json)'}"
 
 
 class Diff(Displayed, msgspec.Struct, frozen=True):
@@ -69,7 +75,7 @@ class Diff(Displayed, msgspec.Struct, frozen=True):
         else:
             traces = f"first differ at line {self.first_difference}"
         answer = [f"Figures that differ: {differing} of {len(self.changes)}. The traces {traces}."]
-        answer += (f"{setting.name}: {setting.a} → {setting.b}" for setting in self.settings)
+        answer += map(str, self.settings)
         outside = [f"Outside the parity band: {change.name}." for change in changes if change.within is False]
         view = View(f"{self.a} → {self.b}", answer, outside, diagnostics=self.diagnostics)
         return view.with_table([self._row(change) for change in changes])

@@ -33,6 +33,8 @@ def card_lines(cards: Cards, width: int, labelled: Callable[[str], str]) -> list
         last = lines[-1]
         while len(last) > 1 and not _fits([*last, f"({_MORE})"], width):
             last.pop()
+        if len(last) == 1:  # A heading without any default says nothing.
+            last = [" "]
         lines[-1] = [*last[:-1], last[-1].removesuffix(","), f"({_MORE})"]
     return [" ".join(line) for line in lines]
 

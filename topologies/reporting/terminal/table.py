@@ -140,7 +140,7 @@ def _agreement(analyses: Mapping[str, CaptureAnalysis]) -> str:
 
 
 def _facts(diff: Diff) -> str:
-    facts = [f"{setting.name}: {setting.a} → {setting.b}" for setting in diff.settings]
+    facts = [str(setting) for setting in diff.settings]
     if all(change.a == change.b for change in diff.changes):
         facts.append("all figures are equal")
     if diff.same_trace:

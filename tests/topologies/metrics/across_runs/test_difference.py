@@ -39,6 +39,12 @@ def test_changed_settings_and_metrics_are_listed(tmp_path: Path) -> None:
     assert difference.first_difference == 1
 
 
+def test_a_long_setting_is_named_without_its_values() -> None:
+    sensors = {f"cam{n}": "temperature" for n in range(50)}
+    assert str(Setting("workloads", sensors, {})) == "workloads: changed (see --json)"
+    assert str(Setting("seed", 7, 8)) == "seed: 7 → 8"
+
+
 def test_the_same_run_twice_differs_in_nothing(tmp_path: Path) -> None:
     difference = diff(run(tmp_path / "a", 2.0), run(tmp_path / "b", 2.0))
     assert difference.same_trace
