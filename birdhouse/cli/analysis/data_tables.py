@@ -26,7 +26,7 @@ from underlay.data.tables.columns.views import Wanted, as_rows
 from underlay.data.tables.detecting.headers import header_line_of
 from underlay.data.tables.detecting.untimed import about_unread_times
 from underlay.data.tables.layout import Layout
-from underlay.data.tables.opening.blocks import blocks, rough_line_count
+from underlay.data.tables.opening.blocks import rough_line_count
 from underlay.data.tables.opening.sheet_paths import with_sheet_name
 from underlay.data.tables.options import TableOptions, flags_of, states_no_times
 from underlay.data.tables.parsing.error_codes import CodeLog
@@ -35,7 +35,7 @@ from underlay.data.tables.parsing.undated import with_year_note
 from underlay.data.tables.schema import Schema
 from underlay.data.tables.schema_saving import common_schema, save, schemas_of
 from underlay.data.tables.series import summary
-from underlay.data.tables.survey import DISTINCT_MAX, EventField, Read, Series, Survey, describe, without_zone
+from underlay.data.tables.survey import DISTINCT_MAX, EventField, Read, Series, Survey, describe
 from underlay.diagnostics import Diagnostic, report, visible
 from underlay.errors import InputError
 from underlay.support.stages import announce, listener
@@ -121,8 +121,6 @@ def _file_diagnostics(
         diagnostics = list(with_year_note(layout).diagnostics)
         if not options.schema and not states_no_times(options):
             diagnostics += about_unread_times(path, layout)
-        if not layout.native:
-            diagnostics += without_zone(layout, blocks(path, layout))
         of_files += (replace(diagnostic, subjects=(labels[path],)) for diagnostic in diagnostics)
     causes = []
     for cause in once_per_cause(of_files):

@@ -34,6 +34,7 @@ from gateway.storage.identity import flattened
 from gateway.storage.import_records.catalogue import ImportEntry
 from underlay.data.tables.ambiguity import Ambiguous, Choice
 from underlay.data.tables.copies import EACH_FILE
+from underlay.data.tables.detecting.mixed_zones import has_partial_zone
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.blocks import BLOCK_BYTES, blocks
 from underlay.data.tables.opening.containers import packing_of, unpacked
@@ -43,6 +44,7 @@ from underlay.data.tables.parsing.cells import name_of
 from underlay.data.tables.parsing.named_zones import named_zone
 from underlay.data.tables.parsing.recording_times import FROM_NAME, pattern_and_day
 from underlay.data.tables.parsing.rows import Reading
+from underlay.data.tables.parsing.times import table_zone
 from underlay.data.tables.schema import Role
 from underlay.errors import InputError
 from underlay.support.text import is_guess
@@ -171,12 +173,20 @@ def _by_layout(
     unchanged = []
     changed = []
     for former, group in groups.values():
-        # Different layouts can give the same times: a zone has no effect on Unix times.
-        if former == layout or _instants(path, former) == _instants(path, layout):
+        if _has_same_times(path, former, layout):
             unchanged += group
         else:
             changed.append((former, group))
     return unchanged, changed
+
+
+def _has_same_times(path: Path, former: Layout, layout: Layout) -> bool:
+    """Different layouts can give the same times: a zone has no effect on Unix times."""
+    if former == layout:
+        return True
+    if table_zone(former.timezone) != table_zone(layout.timezone) and has_partial_zone(path, layout):
+        return False  # the sample may lack the times without a zone
+    return _instants(path, former) == _instants(path, layout)
 
 
 def _instants(path: Path, layout: Layout) -> dict[Series, list[float]]:

@@ -51,7 +51,7 @@ from underlay.data.tables.detecting.headers import first_rows
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.parsing.rows import time_cell
 from underlay.data.tables.parsing.times import PER_SECOND, moment_of, table_zone
-from underlay.data.tables.survey import sample_blocks, survey, without_zone
+from underlay.data.tables.survey import sample_blocks, survey
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError, nearest, suggestion
 from underlay.wording import abridged_list
@@ -182,7 +182,6 @@ def _about_tables(source: JobSource, tables: Sequence[FileSplit]) -> Iterator[Di
                 if value_is_text and diagnostic.code == NON_NUMERIC.code:
                     continue
                 diagnostics.append(diagnostic)
-            diagnostics += without_zone(layout, sample)
         yield from (replace(diagnostic, subjects=(table.name,)) for diagnostic in diagnostics)
 
 

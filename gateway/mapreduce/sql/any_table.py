@@ -3,7 +3,8 @@
 `source` is the SQL view of the files' own columns. A column's *role* is its meaning, such as time or device.
 
 The rule: each file is planned as for a job, with its roles. If that fails, the file is read as plain columns
-under its headings. The error stands only if the user has stated roles, with a schema or `--columns`.
+under its headings. The error stands only if the user has stated roles, with a schema or `--columns`, or if
+only some times have a zone.
 
 For example, `SELECT sum(nests) FROM source` reads both of these files. The first gets a time column, and the
 second gets no roles:
@@ -28,6 +29,7 @@ from gateway.mapreduce.inputs.splits import (
 )
 from underlay.data.tables.columns.views import Wanted
 from underlay.data.tables.detecting.headers import skip_unit_rows
+from underlay.data.tables.detecting.mixed_zones import MIXED_ZONES
 from underlay.data.tables.detecting.sniffing import blaming
 from underlay.data.tables.detecting.totals import note_total_rows
 from underlay.data.tables.detecting.untimed import untimed_outline
@@ -51,8 +53,9 @@ class _InputWithOptionalRoles(ExpectedInput, frozen=True):
     def layouts_of(self, paths: Sequence[Path]) -> list[Layout | None]:
         try:
             return ExpectedInput.layouts_of(self, paths)
-        except BadFile:
-            if self.options.schema or self.options.columns:
+        except BadFile as error:
+            # Without roles, the times that lack a zone would be read as UTC.
+            if self.options.schema or self.options.columns or error.problem == MIXED_ZONES:
                 raise
         # Try each file alone, so that only the unclear ones are read without roles.
         if len(paths) > 1:

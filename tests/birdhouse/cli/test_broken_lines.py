@@ -2,6 +2,7 @@
 
 import gzip
 import shlex
+from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
@@ -164,3 +165,16 @@ def test_a_last_row_that_was_cut_off_is_a_bad_row(reader, pack, count):
     result = read(reader)
     assert count_in(result) == count - 1
     assert f"line {count + 1}: the file ends within this row" in result.stderr
+
+
+@pytest.mark.parametrize("reader", ["readings", "source", "import"])
+@pytest.mark.parametrize("odd_row", [1, 1200])
+def test_a_time_without_the_offset_of_the_others_is_a_question(reader, odd_row):
+    times = (datetime.fromtimestamp(START_S + 61 * n, UTC) for n in range(1400))
+    rows = (f"{time:%FT%T}{'+02:00' * (n != odd_row)},20\n" for n, time in enumerate(times))
+    Path("logs/a.csv").write_text(HEADER + "".join(rows))
+    refused = read(reader)
+    assert refused.exit_code == 2
+    assert "--timezone UTC+02:00" in refused.output
+    assert count_in(read(reader, "--timezone", "UTC+02:00")) == 1400
+    assert "warning[ambiguous-timezone]" in invoke(["data", "look", "logs"]).output

@@ -475,12 +475,6 @@ def test_a_blank_among_several_units_is_reported(tmp_path):
     assert "rows of temperature without a unit are not converted" in text_of(outcome, "mixed-units")
 
 
-def test_a_late_time_without_the_zone_of_the_others_is_reported(tmp_path):
-    rows = (f"2024-06-01T{n // 60 % 24:02}:{n % 60:02}{'+02:00' * (n != 1200)},1\n" for n in range(1400))
-    outcome = outcome_of(tmp_path, "hourly", "time,temperature\n" + "".join(rows))
-    assert "'2024-06-01T20:00' has no zone" in text_of(outcome, "ambiguous-timezone")
-
-
 def test_a_stored_sentinel_is_reported(tmp_path):
     (tmp_path / "t.jsonl").write_text(
         '{"device":"a","sequence":1,"kind":"temperature","t_event":9,"payload":-127}'

@@ -161,6 +161,8 @@ class Layout(msgspec.Struct, frozen=True, omit_defaults=True):
     not_missing: tuple[str, ...] = ()
     coded_times_s: dict[str, frozenset[float]] = {}
     """By device, the times whose rows keep their error codes, as the store has them."""
+    partial_zone: str = ""
+    """A zone other than UTC that some times have, while others have none. See `mixed_zones`."""
 
     def with_missing(self, options: TableOptions) -> Layout:
         """A copy that knows which cells are no values."""

@@ -31,6 +31,7 @@ from underlay.data.tables.columns.views import (
     with_spellings,
 )
 from underlay.data.tables.detecting.headers import first_rows
+from underlay.data.tables.detecting.mixed_zones import offset_question
 from underlay.data.tables.detecting.notations import shown_decimal
 from underlay.data.tables.detecting.sniffing import blaming
 from underlay.data.tables.detecting.untimed import note_empty_time_column, untimed_layout
@@ -124,6 +125,8 @@ def _open_question(
 ) -> Question | None:
     """The first question that affects the job."""
     questions = list(layout.questions)
+    if layout.partial_zone:
+        questions.append(offset_question(layout))
     if not options.schema:
         values = possible_values(layout, wanted)
         if len(values) > 1:

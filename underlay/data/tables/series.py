@@ -44,6 +44,7 @@ from underlay.data.tables.detecting.headers import (
     recurring_heading,
     with_sections,
 )
+from underlay.data.tables.detecting.mixed_zones import ZoneSearch
 from underlay.data.tables.detecting.notations import has_local_times
 from underlay.data.tables.detecting.schema_layouts import check_cells, prefix_of
 from underlay.data.tables.detecting.skipped_rows import with_skipped_rows
@@ -287,7 +288,9 @@ def _completed_alike(
     with blaming(first):
         layout, rows, whole = _examined(first, shared, options)
     files = {first: layout}
-    model = replace(layout, sections=(), repeats_header=False, diagnostics=shared.diagnostics)
+    model = replace(
+        layout, sections=(), repeats_header=False, partial_zone="", diagnostics=shared.diagnostics
+    )
     search_other = partial(_searched_like, model=model, options=options)
     files.update(zip(others, each_file(search_other, others), strict=True))
     if _needs_series_check(layout, options):
@@ -325,21 +328,23 @@ def _evenly_spaced(rows: Rows) -> list[list[str]]:
 
 
 def _searched(path: Path, layout: Layout, options: TableOptions) -> tuple[Layout, bool]:
-    """Scan the whole file for its encoding, later headers, skipped rows and totals.
+    """Scan the whole file for its encoding, later headers, skipped rows, totals and missing zones.
 
     Return the updated layout, and whether the file may have quotes.
     """
+    zones = ZoneSearch(layout)
     if layout.container not in ("text", "workbook"):
-        return with_skipped_rows(path, layout), False
+        return zones.finish(path, with_skipped_rows(path, layout)), False
     heading = recurring_heading(layout).encode(layout.encoding, "replace")
-    layout, recurs, quoted = search(path, layout, options, heading)
+    layout, recurs, quoted = search(path, layout, options, heading, zones.add)
     if recurs and not layout.has_payloads:
         layout = with_sections(path, layout)
     if options.schema:
         for line, width, places in layout.sections:
             if width != len(places) or -1 in places:
                 raise mismatch(f"the header in line {line} has other columns")
-    return note_total_rows(path, with_skipped_rows(path, layout)), quoted
+    layout = note_total_rows(path, with_skipped_rows(path, layout))
+    return zones.finish(path, layout), quoted
 
 
 @reads_file

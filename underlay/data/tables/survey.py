@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import re
 from array import array
 from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator
-from contextlib import suppress
 from itertools import islice
 from math import inf
 from pathlib import Path
@@ -30,15 +28,12 @@ from underlay.data.tables.opening.blocks import BLOCK_BYTES, Block, blocks
 from underlay.data.tables.opening.per_file import reads_file
 from underlay.data.tables.parsing.cells import QUANTITY
 from underlay.data.tables.parsing.error_codes import FoundCode, about_codes
-from underlay.data.tables.parsing.rows import Reading, aligned_cells, padded_if_regular, readings, time_cell
-from underlay.data.tables.parsing.times import PER_SECOND, moment_of
-from underlay.data.tables.parsing.zone_column import joins_zones
+from underlay.data.tables.parsing.rows import Reading, readings
 from underlay.diagnostics import Diagnostic
 from underlay.wording import counted
 
 GAP_STEPS = 1.75
 """A pause is a gap if it is this many times as long as the usual one."""
-_ZONED = re.compile(r"(Z|:\d\d(\.\d+)?[-+]\d\d(:?\d\d)?)$")
 EXAMPLES_MAX = 5
 DISTINCT_MAX = 10_000
 Read = Callable[[Callable[[str, str], None]], Iterable[Any]]
@@ -186,26 +181,6 @@ def describe(
         events=events,
         doubts=doubts_by_kind(profile.table, Coded.of([kind for _, kind in profile.rows]), codes),
     )
-
-
-def without_zone(layout: Layout, found: Iterable[Block]) -> Iterator[Diagnostic]:
-    """Warn about a time without a zone in a table whose first rows have one."""
-    zone_codes = (rules.UTC_ASSUMED.code, rules.AMBIGUOUS_ZONE.code)
-    is_reported = any(diagnostic.code in zone_codes for diagnostic in layout.diagnostics)
-    if is_reported or layout.timezone or layout.time_format in (*PER_SECOND, "excel"):
-        return
-    if joins_zones(layout):  # such a time is a bad row
-        return
-    rows = (padded_if_regular(cells, layout) for block in found for _, cells in aligned_cells(block, layout))
-    for cells in rows:
-        if len(cells) != len(layout.names):
-            continue
-        cell = time_cell(cells, layout)
-        with suppress(ValueError, OverflowError):
-            if not _ZONED.search(cell) and moment_of(cell, layout.time_format).tzinfo is None:
-                problem = f"{cell!r:.40} has no zone, unlike the first times, and is read as UTC"
-                yield rules.AMBIGUOUS_ZONE(problem, "Set the zone with --timezone.")
-                return
 
 
 @reads_file

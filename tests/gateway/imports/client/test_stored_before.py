@@ -1,6 +1,7 @@
 """A later import reads what is stored as it was stored, and everything else by today's rules."""
 
 import re
+from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
@@ -8,10 +9,12 @@ import pytest
 from birdhouse import TableOptions, import_files
 from gateway.imports.client import usual_rows
 from gateway.imports.client.history import admin_client, list_imports, undo_import
+from gateway.imports.client.repeats import ReadDifferently
 from gateway.imports.client.samples import StoredPages
 from tests.gateway.service.served import served
 from underlay.data.tables import selection
 from underlay.data.tables.ambiguity import Ambiguous
+from underlay.data.tables.detecting.mixed_zones import ZoneSearch
 from underlay.data.tables.layout import Layout
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow]
@@ -93,6 +96,20 @@ def test_only_rows_that_are_stored_with_a_code_keep_it(service, load, monkeypatc
     instants = [(row["kind"], row["t_event"]) for row in stored_rows(service)]
     assert len(instants) == len(set(instants))
     assert load("all.csv") == 0
+
+
+def test_a_late_time_that_was_stored_as_utc_is_not_stored_again_in_its_zone(load):
+    times = (datetime.fromtimestamp(START_S + 61 * n, UTC) for n in range(50_000))
+    rows = (f"{time:%FT%T}{'+02:00' * (n != 31_234)},box,{n % 50}\n" for n, time in enumerate(times))
+    Path("a.csv").write_text("time,device,level\n" + "".join(rows))
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(ZoneSearch, "finish", lambda _search, _path, layout: layout)  # as before 0.11.0
+        assert load("a.csv") == 50_000
+    with pytest.raises(Ambiguous, match="only some times have a zone"):
+        load("a.csv")
+    with pytest.raises(ReadDifferently):
+        load("a.csv", table=TableOptions(timezone="UTC+02:00"))
+    assert load("a.csv", table=TableOptions(timezone="UTC")) == 0
 
 
 @pytest.fixture

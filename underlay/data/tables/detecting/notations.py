@@ -10,7 +10,6 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterator
 from contextlib import suppress
-from datetime import timezone
 from itertools import filterfalse, islice
 from pathlib import Path
 from typing import NamedTuple
@@ -18,7 +17,6 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from underlay.data import rules
-from underlay.data.tables.ambiguity import Choice, Question
 from underlay.data.tables.columns.time_parts import pattern_of_parts
 from underlay.data.tables.detecting.compact_times import with_date_question, with_month_question
 from underlay.data.tables.detecting.headers import SAMPLE_ROWS
@@ -186,7 +184,6 @@ def with_notations(
             layout = with_month_question(layout, sample)
     if not zone and has_local_times(layout, rows):
         question = zone_question(heading) if names_a_zone(heading) else column_question(layout, rows)
-        question = question or _offset_question(layout, rows)
         if question:
             return replace(layout, questions=(*layout.questions, question))
         return layout.noting(
@@ -204,20 +201,6 @@ def has_local_times(layout: Layout, rows: list[list[str]]) -> bool:
             if times.moment_of(time_cell(row, layout), layout.time_format).tzinfo is None:
                 return True
     return False
-
-
-def _offset_question(layout: Layout, rows: list[list[str]]) -> Question | None:
-    """What to ask about times without a zone if others in their column have an offset from UTC."""
-    for row in rows:
-        with suppress(ValueError, OverflowError):
-            offset = times.moment_of(time_cell(row, layout), layout.time_format).utcoffset()
-            if offset:
-                zones = (str(timezone(offset)), "UTC")
-                choices = (Choice(f"the others are in {zone}", TableOptions(timezone=zone)) for zone in zones)
-                return Question(
-                    "time", "only some times have a zone; --timezone takes any zone", tuple(choices)
-                )
-    return None
 
 
 def _time_format(own: Evidence, group: Collection[Evidence], sample: list[str]) -> str:

@@ -12,7 +12,7 @@ columns' `roles`; the `notations`. An option that the user gives replaces its st
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from functools import partial
 from itertools import islice
@@ -115,11 +115,17 @@ def _encoding_family(encoding: str) -> str:
     return encoding.removesuffix("-sig")[: len("utf-16")]
 
 
-def search(path: Path, layout: Layout, options: TableOptions, word: bytes = b"") -> tuple[Layout, bool, bool]:
+def search(
+    path: Path,
+    layout: Layout,
+    options: TableOptions,
+    word: bytes = b"",
+    on_chunk: Callable[[bytes], None] = lambda _: None,
+) -> tuple[Layout, bool, bool]:
     """Scan the file's raw bytes for what its first lines cannot show. Parsing rows would be much slower.
 
     Returns the layout, whether `word` may occur twice, and whether there may be quotes. The layout's encoding
-    is updated if the first character outside ASCII comes after the first block.
+    is updated if the first character outside ASCII comes after the first block. `on_chunk` gets the bytes.
     """
     if layout.container in ("workbook", "parquet") or is_wide(layout.encoding):
         return layout, True, True
@@ -133,6 +139,7 @@ def search(path: Path, layout: Layout, options: TableOptions, word: bytes = b"")
                 is_ascii_so_far = False
                 if n > 0:  # the encoding was already guessed from the first chunk
                     layout = _with_encoding(layout, chunk, options)
+            on_chunk(chunk)
             has_quotes = has_quotes or b'"' in chunk
             # A search for one byte is faster still, and the rows rarely have all letters of the word.
             if word and word_count < 2 and all(byte in chunk for byte in word):
