@@ -59,12 +59,39 @@ def hours(outcome):
     return [datetime.fromisoformat(window).astimezone(UTC).hour for window in column(outcome, "window")]
 
 
-@pytest.mark.parametrize("header", ["time1,rain,time2,wind", 'Time,Rain,Time,"Wind, top (m/s)"'])
+@pytest.mark.parametrize(
+    "header",
+    [
+        "time1,rain,time2,wind",
+        'Time,Rain,Time,"Wind, top (m/s)"',
+        "time_a,rain,time_b,wind",
+        "timeA,rain,timeB,wind",
+        "Rain time,Rain,Wind time,Wind",
+        "time_rain,Rain (mm),time_wind,Wind (km/h)",
+    ],
+)
 def test_a_channel_with_its_own_times_stops_only_the_jobs_that_read_it(files, header):
     paths = files(f"{header};2025-05-14T10:00Z,1,2025-05-14T14:00Z,7;2025-05-14T11:00Z,2,2025-05-14T15:00Z,8")
     assert hours(run("hourly", paths, kind="rain")) == [10, 11]
     results = [(hours(outcome), column(outcome, "mean")) for outcome in answers("hourly", paths, kind="*")]
     assert results == [([10, 11], [1, 2]), ([14, 15], [7, 8]), ([10, 11, 10, 11], [1, 2, 7, 8])]
+
+
+@pytest.mark.parametrize(
+    "header",
+    [
+        "created_at,rain,updated_at,wind",
+        "start,rain,end,wind",
+        "start_time,start_level,end_time,end_level",
+        "time,rain,received_at,wind",
+        "time,rain,local time,wind",
+        "time,rain,sunrise,wind",
+        "time,rain,gust time,gust",
+    ],
+)
+def test_a_second_time_with_another_meaning_stops_no_job(files, header):
+    paths = files(f"{header};2025-05-14T10:00Z,1,2025-05-14T14:00Z,7;2025-05-14T11:00Z,2,2025-05-14T15:00Z,8")
+    assert hours(run("hourly", paths, kind="*")) == [10, 11, 10, 11]
 
 
 def test_channels_with_equal_times_are_read_together(files):

@@ -50,6 +50,7 @@ from underlay.data.tables.columns.kinds_and_units import KindsAndUnits, are_unit
 from underlay.data.tables.columns.stated_columns import check_kinds, find_column, pop_joined
 from underlay.data.tables.columns.time_columns import (
     Columns,
+    are_channel_times,
     disagreeing_times,
     equally_likely_times,
     has_dates,
@@ -617,11 +618,10 @@ class _Table:
         The readings of a layout have one time, so each channel must be read on its own.
         """
         time = self.time[0]
-        headings = [re.sub(r"[\W\d_]", "", name.lower()) for name in self._names]
         clocks = [time]
         for at in self.guessable:
             cells = self._sample[at]
-            if at > time and headings[at] == headings[time] and has_dates(cells):
+            if at > time and are_channel_times(self._names, time, at) and has_dates(cells):
                 clocks.append(at)
         choices = []
         mistimed: list[int] = []

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 from underlay.data.meaning import is_one_of
-from underlay.data.tables.columns.headings import by_spelling, heading_key, listed
+from underlay.data.tables.columns.headings import by_spelling, heading_key, heading_of, listed
 from underlay.data.tables.columns.time_parts import (
     are_day_numbers,
     joined_columns,
@@ -133,6 +133,23 @@ def equally_likely_times(names: Sequence[str], time: Sequence[int], others: Sequ
     ]
 
 
+def are_channel_times(names: Sequence[str], one: int, other: int) -> bool:
+    """Whether two headings differ only in a number, a single letter, or the heading that follows each.
+
+    >>> are_channel_times(["Rain time", "Rain (mm)", "Wind time", "Wind (m/s)"], 0, 2)
+    True
+    >>> are_channel_times(["start_time", "start_level", "end_time", "end_level"], 0, 2)
+    False
+    """
+    if "".join(_words(names[one])) == "".join(_words(names[other])):
+        return True
+    stems = [[word for word in _words(names[at]) if not re.fullmatch("[a-z]", word)] for at in (one, other)]
+    if stems[0] and stems[0] == stems[1]:
+        return True
+    stem = _without_next_heading(names, one)
+    return bool(stem) and stem == _without_next_heading(names, other)
+
+
 def with_half_day(time: tuple[int, ...], sample: Columns, free: Sequence[int]) -> tuple[int, ...]:
     """Add a column of AM and PM."""
     for at in free:
@@ -163,6 +180,22 @@ def same_instants(one: Sequence[str], other: Sequence[str]) -> bool:
     """Whether two columns have the same times, in whatever notation and zone."""
     distances_s = _distances_s(one, other)
     return list(one) == list(other) or (bool(distances_s) and max(distances_s) < 1)
+
+
+def _words(heading: str) -> list[str]:
+    return re.findall(r"[^\W\d_]+", CAMEL_HUMP.sub("_", heading).lower())
+
+
+def _without_next_heading(names: Sequence[str], at: int) -> list[str]:
+    """The other words of a heading that includes the next one, without its unit. Otherwise none."""
+    if at + 1 == len(names):
+        return []
+    next_heading, _ = heading_of(CAMEL_HUMP.sub("_", names[at + 1]))
+    label = set(_words(next_heading))
+    words = _words(names[at])
+    if not label or not label.issubset(words):
+        return []
+    return [word for word in words if word not in label]
 
 
 def _may_be_durations(cells: Sequence[str]) -> bool:
