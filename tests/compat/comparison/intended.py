@@ -113,6 +113,7 @@ INTENDED: list[Intended] = [
         ("readings",),
         _has("end: within a number", "rows: last one cut off"),
     ),
+    Intended("A row that ends in a cut number is a bad row", ("readings",), _has("cut: number")),
     Intended("A serial number is no reading", ("readings", *_REFUSED), _has("column: serial number")),
     Intended("A repeated stretch of rows counts once", ("readings",), _has("rows: appended download")),
     Intended("A regular series has one row for each instant", ("readings",), _left_out_a_repeated_row),

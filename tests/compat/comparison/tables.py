@@ -290,6 +290,25 @@ def _one_time_without_offset(sheet, _random):
     last_row[sheet.time_at] = f"{last_row[sheet.time_at]:%Y-%m-%dT%H:%M:%S}"
 
 
+def _late_time_without_offset(sheet, random):
+    start = sheet.rows[0][sheet.time_at]
+    sheet.headings, sheet.time_at, sheet.values_at = ["time", "level"], 0, [1]
+    sheet.rows = [[start + timedelta(seconds=61 * n), n % 7 + 0.5] for n in range(1100)]
+    _one_time_without_offset(sheet, random)
+
+
+def _channels_under_letters(sheet, random):
+    _second_channel("", "", timedelta(minutes=5))(sheet, random)
+    sheet.headings = ["time_a", "rain", "time_b", "wind"]
+
+
+def _cut_in_middle_row(sheet, _random):
+    start = sheet.rows[0][sheet.time_at]
+    sheet.headings, sheet.time_at, sheet.values_at = ["time", "temperature", "humidity"], 0, [1, 2]
+    sheet.rows = [[start + timedelta(minutes=n), f"{20 + n / 2:.1f}", 50.0] for n in range(ROWS_MAX)]
+    sheet.rows[5][1:] = ["2"]
+
+
 def _cut_in_number(sheet, _random):
     sheet.rows[-1][sheet.values_at[0] :] = [2.0]
     sheet.has_last_line_end = False
@@ -448,6 +467,9 @@ SINGLE_VARIATIONS = {
     "channels: equal headings": _second_channel("Time", "Value", timedelta()),
     "channels: equal headings and own times": _second_channel("Time", "Value", timedelta(minutes=5)),
     "channels: own times": _second_channel("time{}", "level{}", timedelta(minutes=5)),
+    "channels: own times under letters": _channels_under_letters,
+    "offset: missing in a late row": _late_time_without_offset,
+    "cut: number in a middle row": _cut_in_middle_row,
     "offset: missing in one row": _one_time_without_offset,
     "end: within a number": _cut_in_number,
 }

@@ -1,31 +1,57 @@
 """Detects truncated rows, and rows that stray quotes have joined.
 
-After a power cut, `21.5` may read as `2`.
+After a power cut, `21.5` may read as `2`. But some programs leave out the empty cells at the end of a row,
+and an editor may leave out the last line end. So a row that ends early is bad only if its last number breaks
+the notation of its column. Any other such row is used, with a warning.
 """
 
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from itertools import chain
 from pathlib import Path
 
+from msgspec.structs import replace
+
 from underlay.data import rules
 from underlay.data.tables.checking.series_rules import Rows
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.blocks import BLOCK_BYTES, blocks
+from underlay.data.tables.opening.last_rows import has_cut_number
 from underlay.data.tables.parsing.rows import cells_of, fitted
 from underlay.diagnostics import Diagnostic
 
 _ROW_CHARACTERS_MAX = 80
+_NUMBERS_PER_CUT_MIN = 20
+"""So many numbers with decimals outweigh one without."""
+_COMPARED_CELLS = 20_000
+_COMPARED_ROWS_MIN = 100
+_NUMBER = re.compile(r" *[-+]?(?P<whole>\d+)(?:[.,](?P<decimals>\d*))?")
 _OTHER_BYTES = bytes(byte for byte in range(256) if byte not in b'"\n')
 
 
-def cut_rows(path: Path, layout: Layout, rows: Rows, *, more_quotes: bool) -> Iterator[Diagnostic]:
-    """Warn about truncated or joined rows.
+def with_cut_digits(layout: Layout, rows: Rows, *, whole: bool) -> Layout:
+    """Note the columns in which a number without decimals must have been cut off.
 
-    Short rows are still used, because some programs leave out empty cells at the end of a row.
+    `whole` says that the sample `rows` is the whole file.
+    """
+    if layout.container != "text" or not rows:
+        return layout
+    places = {field.at for field in layout.fields if field.numeric}
+    if whole:  # only the columns in which a row may end early matter
+        places &= {len(row) - 1 for row in rows if len(row) < len(layout.names) or row is rows[-1]}
+    else:
+        row_count = max(_COMPARED_ROWS_MIN, _COMPARED_CELLS // len(layout.names))
+        rows = [*rows[: -1 : len(rows) // row_count + 1], rows[-1]]
+    digits_max = {at: _cut_digits_max(rows, at, layout) for at in sorted(places)}
+    return replace(layout, cut_digits_max={at: digits for at, digits in digits_max.items() if digits})
+
+
+def cut_rows(path: Path, layout: Layout, rows: Rows, *, more_quotes: bool) -> Iterator[Diagnostic]:
+    """Warn about joined rows, and about rows that are used although they may be truncated.
 
     `more_quotes` says that the file may have quotes outside the sample `rows`.
     """
@@ -49,13 +75,39 @@ def cut_rows(path: Path, layout: Layout, rows: Rows, *, more_quotes: bool) -> It
     if 2 * len(suspects) >= len(rows):
         return
     ends_in_number = len(rows[-1]) - 1 in numeric
-    if not suspects and ends_in_number and _ends_early(path, layout, rows):
+    is_used = not has_cut_number(rows[-1], layout)
+    if not suspects and ends_in_number and is_used and _ends_early(path, layout, rows):
         suspects = [rows[-1]]
     if suspects:
         shown = layout.separator.join(suspects[0])[-_ROW_CHARACTERS_MAX:]
         more = f", like {len(suspects) - 1:,} more," if len(suspects) > 1 else ""
         hint = "Remove it if its last value is truncated."
         yield rules.MALFORMED_ROW(f"the row {shown!r}{more} ends early but is used", hint)
+
+
+def _cut_digits_max(rows: Rows, at: int, layout: Layout) -> int:
+    """The most digits of a number that has lost its decimals, or 0 if the column cannot show that.
+
+    All numbers that do not end a row early must have decimals. If one has a final zero, as in `22.0`, the
+    program never writes `22`. Otherwise it may, and only a number with fewer digits than any other is cut.
+    """
+    digit_counts = []
+    keeps_zeros = False
+    suspect_count = 0
+    for row in rows:
+        number = _NUMBER.fullmatch(row[at]) if at < len(row) else None
+        if not number:
+            continue
+        if number["decimals"] and layout.decimal in number[0]:
+            digit_counts.append(len(number["whole"]))
+            keeps_zeros = keeps_zeros or number["decimals"].endswith("0")
+        elif at == len(row) - 1 and (len(row) < len(layout.names) or row is rows[-1]):
+            suspect_count += 1
+        else:
+            return 0
+    if len(digit_counts) < _NUMBERS_PER_CUT_MIN * max(suspect_count, 1):
+        return 0
+    return max(digit_counts) if keeps_zeros else min(digit_counts) - 1
 
 
 def _rarely_quoted(path: Path, layout: Layout) -> Iterator[list[str]]:

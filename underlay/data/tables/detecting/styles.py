@@ -42,6 +42,7 @@ _STYLED_BYTES_MAX = 4 << 20
 """Examining a larger file takes less time than reading its rows."""
 _LAST_ROWS = 20
 """A file's last cell may be truncated if it is shorter than all others in this many final rows."""
+_DECIMALS = re.compile(r"[.,]\d")
 
 
 class Style(NamedTuple):
@@ -213,10 +214,15 @@ def _text_style(data: bytes, separator: str) -> Style | None:
     if len(widths) > 1 or not first:
         return None
     rows_above = (row for line in last_lines[:-1] for row in _split_rows(line, separator))
-    if not has_line_end and all(len(last[-1]) < len(row[-1]) for row in rows_above):
-        return None  # the last cell may be cut off
+    if not has_line_end and all(_may_be_cut(last[-1], row[-1]) for row in rows_above):
+        return None
     dates = _date_styles(data, separator, first, last)
     return Style(frozenset(signs), forms=(*unit_lines, *dates, *map(_form_of, first + last)))
+
+
+def _may_be_cut(cell: str, cell_above: str) -> bool:
+    lacks_decimals = _DECIMALS.search(cell_above) is not None and not _DECIMALS.search(cell)
+    return len(cell) < len(cell_above) or lacks_decimals
 
 
 def _date_styles(data: bytes, separator: str, first: list[str], last: list[str]) -> Iterator[Hashable]:
