@@ -14,6 +14,7 @@ from gateway.imports.client.samples import StoredPages
 from tests.gateway.service.served import served
 from underlay.data.tables import selection
 from underlay.data.tables.ambiguity import Ambiguous
+from underlay.data.tables.columns import roles
 from underlay.data.tables.detecting.mixed_zones import ZoneSearch
 from underlay.data.tables.layout import Layout
 
@@ -142,4 +143,13 @@ def test_an_import_asks_once_which_column_is_the_time(load):
     with pytest.raises(Ambiguous, match="could be the time"):
         load("a.csv")
     assert load("a.csv", table=TableOptions(columns="t_event=sampled")) == 2
+    assert load("a.csv") == 0
+
+
+def test_channels_that_were_stored_with_one_time_are_not_stored_again(load):
+    rows = (f"2025-05-14T0{n}:00Z,{n},2025-05-14T0{n}:30Z,{n + 7}\n" for n in range(5))
+    Path("a.csv").write_text("time_a,rain,time_b,wind\n" + "".join(rows))
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(roles, "are_channel_times", lambda *_: False)  # as before 0.11.0
+        assert load("a.csv") > 0
     assert load("a.csv") == 0
