@@ -41,7 +41,9 @@ SCRIPT_DIFFERS = Rule("script-differs", "warning", "Part of a Mininet script is 
 
 FAULT_NO_EFFECT = Rule("fault-no-effect", "warning", "A fault changes nothing at the time it is applied.")
 FAULT_TOO_LATE = Rule("fault-too-late", "warning", "A fault starts after the measurement window.")
-FAULT_BACKLOG = Rule("fault-backlog", "warning", "Packets queued during a `degrade` block the link after it.")
+FAULT_BACKLOG = Rule(
+    "fault-backlog", "warning", "netem's queue or a duty cycle blocks a link after a `degrade`."
+)
 TIMELINE_TRUNCATED = Rule("timeline-truncated", "warning", "Faults were exported from an incomplete trace.")
 OTHER_MODEL = Rule(
     "other-model", "warning", "Today's model repeats a run or campaign that another model made."

@@ -25,6 +25,7 @@ from msgspec.structs import replace
 from underlay.links.duty_cycle import DutyCycle, exceeds_budget
 from underlay.links.link import ASLEEP, CUT, LOST, QUEUE_FULL, OnBusy, Peaks, SendQueue, split_airtime_s
 from underlay.links.loss import CommonLoss, loss_process, remaining_ratio
+from underlay.links.pace import Upcoming, find_start, spec_at
 from underlay.links.spec import LinkSpec
 from underlay.radio.coverage import Coverage
 from underlay.radio.draws import draw
@@ -45,7 +46,7 @@ class ChannelBase(ABC):
     __slots__ = (
         "_addressed_s", "_bytes_on_air", "_common", "_common_of", "_compressed_bytes", "_coverage",
         "_degraded", "_hearers", "_held_until_s", "_key", "_pacing_ratio", "_pair_specs", "_period_s",
-        "_sleepers", "addressed_bytes", "addressed_data_bytes",
+        "_sleepers", "_upcoming", "addressed_bytes", "addressed_data_bytes",
         "airtime_s", "bytes_on_air", "changed_hearers", "data_bytes",
         "duty_cycle_ratio", "frames", "lost", "on_busy", "overhearers", "peaks", "queue_dropped", "spec",
         "windows_s",
@@ -75,6 +76,8 @@ class ChannelBase(ABC):
         self._pair_specs: dict[tuple[str, str], LinkSpec] = {}
         self._degraded: dict[str, dict[str, LinkSpec]] = {}
         """By sender and hearer: the pairs whose rate or queue a fault has changed."""
+        self._upcoming: dict[str, dict[str, Upcoming]] = {}
+        """By sender and hearer: the pairs whose rate will change. Only `ChannelModel` has to look ahead."""
         self._common: LinkSpec | None = None
         self._common_of: dict[str, CommonLoss] = {}
         self.frames: defaultdict[str, int] = defaultdict(int)
@@ -112,7 +115,9 @@ class ChannelBase(ABC):
         """
         return sender in self._sleepers.names
 
-    def add_hearer(self, sender: str, hearer: str, rng: Random, spec: LinkSpec | None = None) -> None:
+    def add_hearer(
+        self, sender: str, hearer: str, rng: Random, spec: LinkSpec | None = None, upcoming: Upcoming = ()
+    ) -> None:
         """Let `hearer` hear `sender`, with its own loss, delay and jitter (default: as planned).
 
         The spec's `loss_ratio` includes the loss that all hearers share. If a fault lowers the ratio below
@@ -123,6 +128,12 @@ class ChannelBase(ABC):
             self._degraded.setdefault(sender, {})[hearer] = spec
         elif sender in self._degraded:
             self._degraded[sender].pop(hearer, None)
+        if upcoming:
+            self._upcoming.setdefault(sender, {})[hearer] = upcoming
+        elif sender in self._upcoming:
+            self._upcoming[sender].pop(hearer, None)
+            if not self._upcoming[sender]:
+                del self._upcoming[sender]
         common = None
         if self._common is not None and spec.loss_ratio >= self._common.loss_ratio:
             if sender not in self._common_of:
@@ -242,9 +253,14 @@ class ChannelBase(ABC):
                 ratio = rate_kbps / self.spec.rate_kbps
         if self._coverage is None:
             return ratio
+        return ratio * self._signal_rate_ratio(sender, target, time_s)
+
+    def _signal_rate_ratio(self, sender: str, target: str | None, time_s: float) -> float:
+        if self._coverage is None:
+            return 1.0
         if target is None:
-            return ratio * self._coverage.model.basic_rate_ratio
-        return ratio * self._coverage.model.rate_ratio(self._coverage.signal_dbm(sender, target, time_s))
+            return self._coverage.model.basic_rate_ratio
+        return self._coverage.model.rate_ratio(self._coverage.signal_dbm(sender, target, time_s))
 
     def _spec_towards(self, sender: str, target: str | None) -> LinkSpec:
         """The spec that sets a packet's rate and queue limit. A broadcast must suit the slowest hearer."""
@@ -296,7 +312,10 @@ class ChannelModel(ChannelBase):
         if self.duty_cycle_ratio < 1.0:
             return self._transmit_limited(sender, now_s, size_bytes, data, target)
         free_s = max(now_s, state.sent_s)
-        airtime_s = self.spec.airtime_s(size_bytes) / self._rate_ratio(sender, target, free_s)
+        if sender in self._upcoming:
+            _, airtime_s = self._find_start(sender, target, free_s, size_bytes)
+        else:
+            airtime_s = self.spec.airtime_s(size_bytes) / self._rate_ratio(sender, target, free_s)
         start_s = self._reserve(sender, now_s, free_s, airtime_s)
         state.queue.add(now_s, start_s, size_bytes)
         self._count(sender, target, size_bytes, data, airtime_s)
@@ -357,7 +376,11 @@ class ChannelModel(ChannelBase):
         ratio = self.duty_cycle_ratio
         period_s = self._period_s
         earliest_s = state.duty.earliest_s(max(now_s, state.sent_s), 0.0, ratio, period_s)
-        airtime_s = self.spec.airtime_s(size_bytes) / self._rate_ratio(sender, target, earliest_s)
+        if sender in self._upcoming:
+            not_before_s, airtime_s = self._find_start(sender, target, earliest_s, size_bytes)
+        else:
+            not_before_s = 0.0
+            airtime_s = self.spec.airtime_s(size_bytes) / self._rate_ratio(sender, target, earliest_s)
         bursts_s = split_airtime_s(self.spec, size_bytes, airtime_s, ratio)
         if exceeds_budget(max(bursts_s), ratio, period_s):
             self._refuse_oversized(sender, now_s)
@@ -368,7 +391,7 @@ class ChannelModel(ChannelBase):
             allowed_s = state.duty.earliest_s(free_s, burst_s, ratio, period_s)
             if allowed_s > free_s:
                 self._held_until_s[sender] = allowed_s
-            starts_s.append(self._reserve(sender, now_s, allowed_s, burst_s))
+            starts_s.append(self._reserve(sender, now_s, allowed_s, burst_s, not_before_s))
             state.duty.charge(starts_s[-1], burst_s, ratio, period_s)
         state.queue.add(now_s, starts_s[0], size_bytes)
         # A packet that waits for the duty cycle is counted only when it starts.
@@ -383,9 +406,52 @@ class ChannelModel(ChannelBase):
             self._count(sender, target, size_bytes, data, airtime_s)
         return state.sent_s
 
-    def _reserve(self, sender: str, now_s: float, earliest_s: float, airtime_s: float) -> float:
-        """Reserve the medium at the first free time from `earliest_s` on, and return that time."""
-        start_s = self._reservations.reserve(now_s, earliest_s, airtime_s)
+    def _find_start(
+        self, sender: str, target: str | None, free_s: float, size_bytes: int
+    ) -> tuple[float, float]:
+        """When a packet's turn comes, and its airtime at the rate that it then meets."""
+        ratio = self.duty_cycle_ratio
+        signal_ratio = self._signal_rate_ratio(sender, target, free_s)
+
+        def specs(time_s: float) -> tuple[LinkSpec, float]:
+            rate_kbps, until_s = self._rate_at(sender, target, time_s)
+            return replace(self.spec, rate_kbps=rate_kbps * signal_ratio), until_s
+
+        def earliest_s(time_s: float, spec: LinkSpec) -> float:
+            burst_s = spec.airtime_s(size_bytes)
+            if ratio < 1.0:
+                burst_s = split_airtime_s(spec, size_bytes, burst_s, ratio)[0]
+                time_s = self._senders[sender].duty.earliest_s(time_s, burst_s, ratio, self._period_s)
+            start_s, _ = self._reservations.first_gap(time_s, burst_s)
+            return start_s
+
+        start_s, spec = find_start(free_s, size_bytes, specs, earliest_s)
+        return start_s, spec.airtime_s(size_bytes)
+
+    def _rate_at(self, sender: str, target: str | None, time_s: float) -> tuple[float, float]:
+        """The rate that `_spec_towards` will give at a time, and until when it holds."""
+        degraded = self._degraded.get(sender, {})
+        upcoming = self._upcoming[sender]
+        if target is not None:
+            spec, until_s = spec_at(degraded.get(target, self.spec), upcoming.get(target, ()), time_s)
+            return spec.rate_kbps, until_s
+        rate_kbps = self.spec.rate_kbps
+        until_s = inf
+        for hearer in (*degraded, *upcoming):
+            hearer_kbps, hearer_until_s = self._rate_at(sender, hearer, time_s)
+            rate_kbps = min(rate_kbps, hearer_kbps)
+            until_s = min(until_s, hearer_until_s)
+        return rate_kbps, until_s
+
+    def _reserve(
+        self, sender: str, now_s: float, earliest_s: float, airtime_s: float, not_before_s: float = 0.0
+    ) -> float:
+        """Reserve the medium at the first free time from `earliest_s` on, and return that time.
+
+        `not_before_s` keeps a packet that has the restored rate out of a gap during the fault.
+        """
+        from_s = earliest_s if earliest_s > not_before_s else not_before_s
+        start_s = self._reservations.reserve(now_s, from_s, airtime_s)
         self._senders[sender].sent_s = start_s + airtime_s
         if sender in self.on_busy:
             self.on_busy[sender](earliest_s, start_s + airtime_s)
@@ -458,17 +524,26 @@ class _Reservations:
         past = bisect_right(ends_s, now_s)
         del starts_s[:past], ends_s[:past]
         start_s = earliest_s
-        index = bisect_right(ends_s, start_s)
-        # Move past each reservation that the new interval would overlap.
-        while index < len(starts_s) and starts_s[index] < start_s + length_s:
-            start_s = ends_s[index]
-            index += 1
+        index = 0
+        if ends_s:
+            start_s, index = self.first_gap(earliest_s, length_s)
         if index and ends_s[index - 1] == start_s:  # Merge adjacent intervals, to keep the search short.
             ends_s[index - 1] = start_s + length_s
         else:
             starts_s.insert(index, start_s)
             ends_s.insert(index, start_s + length_s)
         return start_s
+
+    def first_gap(self, earliest_s: float, length_s: float) -> tuple[float, int]:
+        """The start of the first gap of `length_s` from `earliest_s` on, and the next reservation's index."""
+        starts_s, ends_s = self._starts_s, self._ends_s
+        start_s = earliest_s
+        index = bisect_right(ends_s, start_s)
+        # Move past each reservation that the new interval would overlap.
+        while index < len(starts_s) and starts_s[index] < start_s + length_s:
+            start_s = ends_s[index]
+            index += 1
+        return start_s, index
 
 
 class _Hearer:

@@ -15,12 +15,14 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections import deque
 from collections.abc import Callable
+from functools import partial
 from math import inf
 from random import Random
 from typing import Any, Protocol
 
 from underlay.links.duty_cycle import DutyCycle, exceeds_budget
 from underlay.links.loss import LossProcess, loss_process
+from underlay.links.pace import Upcoming, find_start, spec_at
 from underlay.links.spec import LINK_KEYS, LOSS_KEYS, WHOLE_LINK_KEYS, Key, LinkSpec, without_replaced
 
 __all__ = [
@@ -125,6 +127,7 @@ class LinkModel:
     Args:
         duty: shared by all links of the sending device; only links with a duty cycle below 1 use it.
         key: names the run and the direction, and decides its fades. By default it is drawn from `rng`.
+        upcoming: how a degraded link's rate and duty cycle will change (`underlay.links.pace`).
     """
 
     __slots__ = (
@@ -145,6 +148,7 @@ class LinkModel:
         "_s_per_byte",
         "_spare_bytes",
         "_uncounted",
+        "_upcoming",
         "airtime_s",
         "bytes_on_air",
         "cut",
@@ -158,7 +162,12 @@ class LinkModel:
     )  # fmt: skip
 
     def __init__(
-        self, spec: LinkSpec, rng: Random, duty: DutyCycle | None = None, key: str | None = None
+        self,
+        spec: LinkSpec,
+        rng: Random,
+        duty: DutyCycle | None = None,
+        key: str | None = None,
+        upcoming: Upcoming = (),
     ) -> None:
         self._key = key
         self.on_busy: OnBusy | None = None
@@ -174,17 +183,18 @@ class LinkModel:
         self._uncounted: deque[tuple[float, int, bool, float, bool]] | None = None
         self.frames = self.bytes_on_air = self.data_bytes = self.lost = self.queue_dropped = self.cut = 0
         self.airtime_s = 0.0
-        self.configure(spec, rng)
+        self.configure(spec, rng, upcoming)
 
-    def configure(self, spec: LinkSpec, rng: Random) -> None:
+    def configure(self, spec: LinkSpec, rng: Random, upcoming: Upcoming = ()) -> None:
         """Switch to another spec after a `Degrade`. Packets queued or in flight keep their times."""
         self.spec = spec
+        self._upcoming = upcoming
         self._random = rng.random
         self._s_per_byte = 8e-3 / spec.rate_kbps
         # A packet gets this shortest delay, plus a random share of the jitter's whole range.
         self._delay_s = (spec.delay_ms - spec.jitter_ms) * 1e-3
         self._jitter_s = 2e-3 * spec.jitter_ms
-        self._rate_only = not spec.opportunities_ms and spec.duty_cycle_ratio == 1.0
+        self._rate_only = not spec.opportunities_ms and spec.duty_cycle_ratio == 1.0 and not upcoming
         self._mtu_bytes = spec.mtu_bytes
         self._overhead_bytes = spec.overhead_bytes
         self._loss = loss_process(spec, rng, self._key)
@@ -280,9 +290,11 @@ class LinkModel:
             return QUEUE_FULL
         start_s = max(now_s, self._busy_until_s)
         airtime_s = on_air * self._s_per_byte
-        has_duty_cycle = spec.duty_cycle_ratio < 1.0
-        if spec.opportunities_ms or has_duty_cycle:
-            spans = self._book(start_s, size_bytes, airtime_s)
+        if self._upcoming:
+            start_s, spec = self._find_start(start_s, size_bytes)
+            airtime_s = spec.airtime_s(size_bytes)
+        if spec.opportunities_ms or spec.duty_cycle_ratio < 1.0:
+            spans = self._book(spec, start_s, size_bytes, airtime_s)
             if not spans:
                 self._duty_wait_until_s = max(self._duty_wait_until_s, now_s)
                 self._count_dropped()
@@ -301,6 +313,7 @@ class LinkModel:
                 self.on_busy(*span)
         lost = lossy and self._loss is not None and self._loss.lost(fragments, sent_s)
         # A packet that waits for the duty cycle is counted only when it starts; see `settle`.
+        has_duty_cycle = self.spec.duty_cycle_ratio < 1.0 or spec.duty_cycle_ratio < 1.0
         if has_duty_cycle and (self._uncounted or self.waits_for_duty_cycle(now_s)):
             if self._uncounted is None:
                 self._uncounted = deque()
@@ -312,20 +325,40 @@ class LinkModel:
             self._count(on_air, data, airtime_s, lost)
         return LOST if lost else sent_s
 
-    def _book(self, free_s: float, size_bytes: int, airtime_s: float) -> list[tuple[float, float]]:
+    def _find_start(self, free_s: float, size_bytes: int) -> tuple[float, LinkSpec]:
+        """A packet's start and spec, on a link whose pace will change."""
+
+        def earliest_s(time_s: float, spec: LinkSpec) -> float:
+            ratio = spec.duty_cycle_ratio
+            if ratio == 1.0:
+                return time_s
+            bursts_s = split_airtime_s(spec, size_bytes, spec.airtime_s(size_bytes), ratio)
+            return self._duty.earliest_s(time_s, bursts_s[0], ratio, spec.duty_cycle_period_s)
+
+        start_s, spec = find_start(
+            free_s, size_bytes, partial(spec_at, self.spec, self._upcoming), earliest_s
+        )
+        if start_s > free_s:
+            self._duty_wait_until_s = start_s
+        return start_s, spec
+
+    def _book(
+        self, spec: LinkSpec, free_s: float, size_bytes: int, airtime_s: float
+    ) -> list[tuple[float, float]]:
         """Reserve airtime for a packet on a link with a trace or a duty cycle.
 
         Returns the intervals in which it is on the air, or an empty list if one frame exceeds the whole
         budget.
         """
-        if self.spec.duty_cycle_ratio == 1.0:
+        if spec.duty_cycle_ratio == 1.0:
             return [(free_s, self._take_opportunities(free_s, size_bytes))]
-        if self.spec.duty_cycle_period_s:
-            return self._book_in_budget(free_s, size_bytes, airtime_s)
-        return self._book_with_pauses(free_s, size_bytes, airtime_s)
+        if spec.duty_cycle_period_s:
+            return self._book_in_budget(spec, free_s, size_bytes, airtime_s)
+        return self._book_with_pauses(spec, free_s, size_bytes, airtime_s)
 
-    def _book_in_budget(self, free_s: float, size_bytes: int, airtime_s: float) -> list[tuple[float, float]]:
-        spec = self.spec
+    def _book_in_budget(
+        self, spec: LinkSpec, free_s: float, size_bytes: int, airtime_s: float
+    ) -> list[tuple[float, float]]:
         ratio = spec.duty_cycle_ratio
         period_s = spec.duty_cycle_period_s
         bursts_s = split_airtime_s(spec, size_bytes, airtime_s, ratio)
@@ -344,17 +377,17 @@ class LinkModel:
         return spans
 
     def _book_with_pauses(
-        self, free_s: float, size_bytes: int, airtime_s: float
+        self, spec: LinkSpec, free_s: float, size_bytes: int, airtime_s: float
     ) -> list[tuple[float, float]]:
-        spec = self.spec
         start_s = self._duty.earliest_s(free_s, airtime_s, spec.duty_cycle_ratio, period_s=0.0)
         self._duty.charge(start_s, airtime_s, spec.duty_cycle_ratio, period_s=0.0)
         if spec.opportunities_ms:
             return [(start_s, self._take_opportunities(start_s, size_bytes))]
         sent_s = start_s + airtime_s + spec.silence_s(size_bytes)
+        s_per_byte = 8e-3 / spec.rate_kbps
         spans = []
         for _ in range(spec.fragments(size_bytes) - 1):
-            spans.append((start_s, start_s + spec.frame_bytes * self._s_per_byte))
+            spans.append((start_s, start_s + spec.frame_bytes * s_per_byte))
             start_s += spec.fragment_interval_s
         return [*spans, (start_s, sent_s)]
 

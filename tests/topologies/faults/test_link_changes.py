@@ -56,3 +56,47 @@ def test_traffic_that_was_still_queued_at_the_end_is_reported(tmp_path):
 def test_warns_about_a_late_random_fault():
     late = {"random_fault": [{"devices": "cam1", "mtbf_s": 5, "mttr_s": 1, "from_s": 50}]}
     assert ("fault-too-late", "random_fault[0]") in warned(late)
+
+
+def dip(changes, **keys):
+    return {"kind": "degrade", "between": ["cam1", "hub"], "changes": changes, "for_s": 4, **keys}
+
+
+@pytest.mark.parametrize("start", [{"at_s": 8}, {"when": {"event": "link-usage"}, "delay_s": 7}], ids=str)
+@pytest.mark.parametrize("medium", [{"shared": False}, {"shared": True, "access": "queue"}], ids=str)
+def test_a_backlog_drains_at_the_restored_rate(tmp_path, medium, start):
+    """At 1.5 kbit/s, no reading of 1,000 bytes passes in the fault's 4 s. Then all 40 take under 0.1 s."""
+    radio = {"profile": "ideal", "delay_ms": 10, "rate_kbps": 10_000, "queue_bytes": 75_000, **medium}
+    spec = LINE | {"links": {"radio": radio}, "fault": [dip({"rate_kbps": 1.5}, **start)], "deadline_s": 4.1}
+    settings = {"sensor.0.payload_bytes": 1000}
+    run = topologies.run(
+        spec, "unconfirmed", fabric="simulation", settings=settings, out=tmp_path, report=False
+    )
+    (row,) = run.table()
+    assert row["scheduled_ratio"] == 1
+    assert 3.7 < run.summary.delivery.p99_s < 4.1  # The third longest of about 200 waits.
+    assert "fault-backlog" not in [diagnostic.code for diagnostic in run.summary.diagnostics]
+
+
+OWN_BUDGET = {"links.radio.duty_cycle_ratio": 0.1}
+PAUSES = {"duty_cycle_ratio": 0.01, "duty_cycle_period_s": 0}
+
+
+@pytest.mark.parametrize(
+    ("settings", "changes", "blocked"),
+    [
+        pytest.param({}, {"rate_kbps": 10}, "", id="a rate"),
+        pytest.param({}, {"duty_cycle_ratio": 0.01}, "", id="a budget that ends with the fault"),
+        pytest.param({}, PAUSES, "", id="pauses that end with the fault"),
+        pytest.param(OWN_BUDGET, {"rate_kbps": 10}, "", id="a rate under the link's own budget"),
+        pytest.param({"fabric.enforcer": "netem"}, {"rate_kbps": 10}, "60 s", id="75 kB in netem's queue"),
+        pytest.param(OWN_BUDGET, {"duty_cycle_ratio": 0.01}, "3,600 s", id="the link's own budget"),
+        pytest.param({"links.radio.mtu_bytes": 750}, PAUSES, "6 s", id="a pause between two fragments"),
+    ],
+)
+def test_warns_only_if_a_link_stays_blocked_after_a_fault(settings, changes, blocked):
+    radio = {"profile": "ideal", "rate_kbps": 100, "queue_bytes": 75_000, "shared": False}
+    spec = LINE | {"links": {"radio": radio}, "fault": [dip(changes, at_s=8)]}
+    diagnostics = topologies.check(spec, settings=settings).diagnostics
+    messages = [diagnostic.message for diagnostic in diagnostics if diagnostic.code == "fault-backlog"]
+    assert [f"for {blocked} " in message for message in messages] == ([True] if blocked else [])

@@ -16,7 +16,10 @@ from topologies.spec.model import Spec
 from underlay.diagnostics import Diagnostic
 from underlay.faults import AnyFault, Degrade, Restart, RotDisk, TimedFault, inverse_of
 from underlay.faults.state import NetworkState, directions
+from underlay.links.duty_cycle import exceeds_budget
 from underlay.links.link import LinkSpec
+
+_PACKET_BYTES = 1500
 
 
 def timeline(spec: Spec, topology: Topology, *, unending: bool = False) -> tuple[TimedFault, ...]:
@@ -69,14 +72,19 @@ def _degrades(spec: Spec, topology: Topology, spans: Sequence[Span]) -> Iterator
             yield rules.FAULT_NO_EFFECT("rate_kbps has no effect with an opportunities_file", key=span.key)
         if span.end_s >= spec.duration_s:
             continue
-        backlog_s = _backlog_s(span.fault, topology)
-        if backlog_s > spec.deadline_s:
-            message = (
-                f"queued packets keep the low rate and can block the link for {backlog_s:,.0f} s afterwards"
-            )
-            hint = "Lower queue_bytes in `changes`."
-            if isinstance(span.fault, Degrade) and "duty_cycle_ratio" in span.fault.changes:
-                hint = "Lower queue_bytes and duty_cycle_period_s in `changes`."
+        if not isinstance(span.fault, Degrade):
+            continue
+        slowed = _slowed_directions(span.fault, topology)
+        if spec.fabric.enforcer == "netem":
+            blocked_s = max((new.queue_bytes * 8e-3 / new.rate_kbps for _, new in slowed), default=0.0)
+            cause = "with netem, queued packets keep the low rate and"
+            hint = 'Lower queue_bytes in `changes`, or use enforcer = "ether".'
+        else:
+            blocked_s = max((_duty_cycle_debt_s(old, new) for old, new in slowed), default=0.0)
+            cause = "the duty cycle's charge for airtime during the fault"
+            hint = "Use a milder fault, or use link-down."
+        if blocked_s > spec.deadline_s:
+            message = f"{cause} can block the link for {blocked_s:,.0f} s afterwards"
             yield rules.FAULT_BACKLOG(message, hint, key=span.key)
 
 
@@ -104,31 +112,37 @@ def _rate_is_traced(fault: AnyFault, topology: Topology) -> bool:
     return any(spec.opportunities_ms for *_, spec in directions(topology.network, fault.a, fault.b))
 
 
-def _backlog_s(fault: AnyFault, topology: Topology) -> float:
-    """How long a full queue takes to drain at the rate or duty cycle to which a fault lowers a link."""
-    if not isinstance(fault, Degrade):
-        return 0.0
+def _slowed_directions(fault: Degrade, topology: Topology) -> list[tuple[LinkSpec, LinkSpec]]:
+    """The planned and the degraded spec of each direction whose rate or duty cycle a fault lowers."""
     if topology.network.link(fault.a, fault.b) is None and all(
         channel.access for channel in topology.network.channels
     ):
-        return 0.0  # On a channel with collisions, a frame gets its rate only when it is sent.
-
-    def drain_s_per_byte(spec: LinkSpec) -> float:
-        return 8e-3 / spec.rate_kbps / spec.duty_cycle_ratio
-
-    planned = [spec for *_, spec in directions(topology.network, fault.a, fault.b)]
+        return []  # On a channel with collisions, a frame gets its rate only when it is sent.
     slowed = []
-    for old in planned:
+    for *_, old in directions(topology.network, fault.a, fault.b):
         new = fault.applied_to(old)
-        if drain_s_per_byte(new) > drain_s_per_byte(old):
-            slowed.append(new)
-    backlog_s = 0.0
-    for spec in slowed:
-        drain_s = spec.queue_bytes * drain_s_per_byte(spec)
-        if spec.duty_cycle_ratio < 1:  # A budget that is used up comes back after a period.
-            drain_s += spec.duty_cycle_period_s
-        backlog_s = max(backlog_s, drain_s)
-    return backlog_s
+        if new.rate_kbps * new.duty_cycle_ratio < old.rate_kbps * old.duty_cycle_ratio:
+            slowed.append((old, new))
+    return slowed
+
+
+def _duty_cycle_debt_s(old: LinkSpec, new: LinkSpec) -> float:
+    """For how long a duty cycle can hold a link back after the fault that gave it the spec `new`.
+
+    The end of a fault does not undo what a duty cycle has booked: the pauses of a packet that has begun, and
+    the charges to a budget that the link keeps.
+    """
+    airtime_s = new.airtime_s(_PACKET_BYTES)
+    if new.pacing_ratio < 1:
+        if old.pacing_ratio == 1:
+            return new.silence_s(_PACKET_BYTES)
+        return airtime_s / new.pacing_ratio - old.airtime_s(_PACKET_BYTES) / old.pacing_ratio
+    period_s = new.duty_cycle_period_s
+    keeps_budget = new.duty_cycle_ratio < old.duty_cycle_ratio < 1 and period_s == old.duty_cycle_period_s
+    waits_between_fragments = new.fragments(_PACKET_BYTES) > 1 and exceeds_budget(
+        airtime_s, new.duty_cycle_ratio, period_s
+    )
+    return period_s if keeps_budget or waits_between_fragments else 0.0
 
 
 def _timed(spans: Iterable[Span], end_s: float) -> tuple[TimedFault, ...]:

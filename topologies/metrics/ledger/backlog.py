@@ -328,7 +328,7 @@ class Backlogs:
             outage for route in routes.values() for outage in route.outages(0.0, end_s)
         ):
             if not outage.permanent:
-                # Packets that were queued on a slowed link keep its low rate after the fault.
+                # The backlog of a slowed resource can take any time to drain after the fault.
                 until_s = end_s if outage.kind in SLOWING else _recovered_s(outage)
                 disturbed.append((outage.start_s, until_s))
         # An observation that a fault interrupted may be sent again, however long that takes.

@@ -26,6 +26,7 @@ from underlay.faults.state import fits_channel
 from underlay.ipv6 import saved_bytes
 from underlay.links.duty_cycle import DutyCycle
 from underlay.links.link import ASLEEP, CUT, LOST, LinkModel
+from underlay.links.pace import Upcoming
 from underlay.links.spec import LinkSpec
 from underlay.network import Channel, Link, Network, hearer_rng, link_key, link_rng
 from underlay.tracing.trace import LinkUsage
@@ -134,9 +135,9 @@ class LinkHop(Hop):
         """Use a new model with `spec` until the next restart."""
         self.model = LinkModel(spec, link_rng(self._seed, self._link, self.source))
 
-    def reconfigure(self, spec: LinkSpec, nth: int) -> None:
+    def reconfigure(self, spec: LinkSpec, nth: int, upcoming: Upcoming = ()) -> None:
         """Change the spec. Queued frames keep their schedule."""
-        self.model.configure(spec, link_rng(self._seed, self._link, self.source, nth))
+        self.model.configure(spec, link_rng(self._seed, self._link, self.source, nth), upcoming)
 
     def carry(
         self,
@@ -265,7 +266,7 @@ class SharedChannel:
         if isinstance(model, ContendedChannel):
             model.cut([(hop.source, hop.target) for hop in self.hops if hop.is_cut], cut=True)
 
-    def reconfigure(self, hop: ChannelHop, spec: LinkSpec, nth: int) -> None:
+    def reconfigure(self, hop: ChannelHop, spec: LinkSpec, nth: int, upcoming: Upcoming) -> None:
         """Give one direction another spec. It is a private link while the channel cannot express that."""
         rng = hearer_rng(self._seed, self.channel, hop.source, hop.target, nth)
         planned = self.channel.spec_between(hop.source, hop.target)
@@ -273,9 +274,9 @@ class SharedChannel:
         # If the pair also has a link, that link takes the changes that do not fit, as in the simulation.
         if fits_channel(spec, planned) or self._network.link(hop.source, hop.target):
             private.hops.discard(hop)
-            self.model.add_hearer(hop.source, hop.target, rng, spec)
+            self.model.add_hearer(hop.source, hop.target, rng, spec, upcoming)
         else:
-            private.add(hop, spec, rng)
+            private.add(hop, spec, rng, upcoming)
             # The channel still decides on broadcasts to this hearer, and must not count their losses too.
             self.model.add_hearer(hop.source, hop.target, rng, planned.changed({"loss_ratio": 0.0}))
 
@@ -293,13 +294,13 @@ class PrivateHops:
         self._models: dict[ChannelHop, LinkModel] = {}
         self._meters: dict[ChannelHop, LinkMeter] = {}
 
-    def add(self, hop: ChannelHop, spec: LinkSpec, rng: Random) -> None:
+    def add(self, hop: ChannelHop, spec: LinkSpec, rng: Random, upcoming: Upcoming) -> None:
         """Make a direction private, or change its spec."""
         self.hops.add(hop)
         if hop in self._models:
-            self._models[hop].configure(spec, rng)
+            self._models[hop].configure(spec, rng, upcoming)
             return
-        self._models[hop] = LinkModel(spec, rng, self._duty)
+        self._models[hop] = LinkModel(spec, rng, self._duty, upcoming=upcoming)
         self._models[hop].on_busy = self._shared.model.on_busy.get(hop.source)
         self._meters[hop] = LinkMeter(hop.medium, hop.source, hop.target)
 
@@ -598,15 +599,17 @@ class Media:
         for hop in self.hops():
             hop.faults = self._faulty.active.get((hop.source, hop.target))
 
-    def reconfigure(self, medium: str, source: str, target: str, spec: LinkSpec, nth: int) -> None:
+    def reconfigure(
+        self, medium: str, source: str, target: str, spec: LinkSpec, nth: int, upcoming: Upcoming = ()
+    ) -> None:
         """Give one direction another spec."""
         for hop in self.link_hops:
             if (hop.medium, hop.source) == (medium, source):
-                hop.reconfigure(spec, nth)
+                hop.reconfigure(spec, nth, upcoming)
         for shared in self.channels:
             for channel_hop in shared.hops:
                 if (channel_hop.medium, channel_hop.source, channel_hop.target) == (medium, source, target):
-                    shared.reconfigure(channel_hop, spec, nth)
+                    shared.reconfigure(channel_hop, spec, nth, upcoming)
 
     def usage(self, now_s: float) -> Iterator[LinkUsage | AccessUsage | Uplink | None]:
         """Yield each direction's usage since the last call. Idle links yield None, so callers can pause."""

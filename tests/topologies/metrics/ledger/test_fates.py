@@ -216,22 +216,6 @@ def test_disks_that_fail_together_are_named_together(run, faults, text):
     assert f"the disks of store1, store2 and store3 were {text}" in texts
 
 
-@pytest.mark.parametrize(("queue_bytes", "warned"), [(75_000, True), (1500, False)])
-@pytest.mark.parametrize(
-    "slow", [{"rate_kbps": 10}, {"rate_kbps": 1000, "duty_cycle_ratio": 0.01, "duty_cycle_period_s": 0}]
-)
-def test_a_queue_that_outlasts_a_low_rate_is_announced(tmp_path, slow, queue_bytes, warned):
-    changes = slow | {"queue_bytes": queue_bytes}
-    dip = {"kind": "degrade", "at_s": 9, "between": ["cam1", "hub"], "changes": changes, "for_s": 3}
-    (tmp_path / "dip.toml").write_text(tomli_w.dumps(BASE | {"fault": [dip]}))
-    warnings = [
-        diagnostic
-        for diagnostic in topologies.check(tmp_path / "dip.toml").diagnostics
-        if diagnostic.code == "fault-backlog"
-    ]
-    assert (any("60 s" in warning.message for warning in warnings), bool(warnings)) == (warned, warned)
-
-
 @pytest.mark.parametrize("storage", [PAXOS | {"hosts": 6}, {"kind": "sharded", "hosts": 6, "groups": 2}])
 def test_a_host_outside_the_stalled_group_is_not_blamed(run, storage):
     faults = [fault("crash", 6, "store6"), fault("crash", 9, ["store1", "store2"], for_s=12)]

@@ -79,3 +79,10 @@ def test_jitter_varies_the_arrivals_on_a_channel_without_delay() -> None:
 def test_jitter_above_the_faults_own_delay_is_refused() -> None:
     with pytest.raises(InputError, match="exceeds delay_ms"):
         degraded({"jitter_ms": 2, "delay_ms": 1})
+
+
+def test_a_private_pairs_backlog_drains_at_the_restored_rate() -> None:
+    """A packet takes 8.16 s at 1 kbit/s, and 8.16 ms at the restored rate."""
+    media = degraded({})
+    media.reconfigure("air", "a", "b", SPEC.changed({"rate_kbps": 1}), 2, [(8.16, SPEC)])
+    assert delays_s(media, "b", "b") == pytest.approx([8.16, 8.16816, 8.17632])

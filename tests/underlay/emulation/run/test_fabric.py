@@ -22,6 +22,7 @@ from tests.underlay.emulation.lab import (
     run,
 )
 from tests.underlay.emulation.run.live import emulated
+from underlay.emulation.run import control
 from underlay.emulation.run.cleanup import FAILED
 from underlay.errors import InputError, RunFailed
 from underlay.faults import (
@@ -222,6 +223,19 @@ def test_cuts_partitions_and_degraded_links_act_and_heal(folder: Path) -> None:
     ]  # fmt: skip
     assert lost_from_a.isdisjoint(records.numbers("Datagram", "b"))
     assert lost_from_b.isdisjoint(records.numbers("Datagram", "a"))
+
+
+@pytest.mark.parametrize("injected", [False, True], ids=["planned", "injected"])
+def test_a_backlog_is_sent_when_its_degrade_ends(folder: Path, injected: bool) -> None:
+    """At the fault's rate, one datagram would block the link for over an hour."""
+    crawl = Degrade("a", "b", {"rate_kbps": 1e-5})
+    faults = () if injected else ((0.5, crawl), (1.5, Degrade("a", "b")))
+    nodes = {"a": lambda: Caller("b/echo", period_s=0.05)}
+    with emulated(plan(line("ab"), nodes, LONG_S, faults=faults), folder) as live:
+        if injected:
+            control.inject(crawl, live.run, for_s=1.0)
+        live.until(lambda: len(live.find(event="fault-applied")) == 2)
+        live.next_delivered("a", "b")
 
 
 def test_a_paused_device_answers_late_but_loses_nothing(folder: Path) -> None:
