@@ -371,7 +371,6 @@ def summary_of(trace: TraceData, analysis: DeliveryAnalysis | None = None) -> Su
         *doubts(trace, samples),
         *incidents.skipped_faults(trace),
         *incidents.unstarted_groups(trace, in_storage),
-        *analysis.accounts.resources.backlog_diagnostics(),
         *incidents.idle_flows(flows),
         *incidents.missed_by_sleepers(trace),
         *assumed_repair(analysis),

@@ -43,6 +43,7 @@ _RETIRED = (
     "shortened-defaults",
     "single-device",
     "text-as-boolean",
+    "unsent-backlog",
     "zero-as-event",
 )
 """Codes that only earlier releases report. A spec may still ignore them."""

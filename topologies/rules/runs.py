@@ -21,7 +21,6 @@ PROGRAM_FAILED = Rule("program-failed", "warning", "A program that may end had a
 NO_SAMPLES = Rule("no-samples", "warning", "No line of a program matched the pattern of a figure.")
 NOT_A_NUMBER = Rule("not-a-number", "warning", "The group of a figure's pattern held numbers and other text.")
 GROUP_NOT_STARTED = Rule("group-not-started", "warning", "A replica failed before its group had a leader.")
-UNSENT_BACKLOG = Rule("unsent-backlog", "warning", "Bytes and energy include frames that were still queued.")
 DEAD_LETTERS = Rule("dead-letters", "warning", "The gateway rejected observations permanently.")
 REPLICA_BEHIND = Rule("replica-behind", "warning", "Writes had not reached a live replica by the end.")
 PARTIAL_CYCLE = Rule("partial-cycle", "warning", "The run is too short to project battery life and data.")

@@ -48,8 +48,8 @@ class ChannelBase(ABC):
         "_degraded", "_hearers", "_held_until_s", "_key", "_pacing_ratio", "_pair_specs", "_period_s",
         "_sleepers", "_upcoming", "addressed_bytes", "addressed_data_bytes",
         "airtime_s", "bytes_on_air", "changed_hearers", "data_bytes",
-        "duty_cycle_ratio", "frames", "lost", "on_busy", "overhearers", "peaks", "queue_dropped", "spec",
-        "windows_s",
+        "duty_cycle_ratio", "frames", "lost", "on_busy", "overhearers", "peaks", "queue_dropped",
+        "run_end_s", "spec", "windows_s",
     )  # fmt: skip
 
     def __init__(
@@ -61,6 +61,8 @@ class ChannelBase(ABC):
         self.on_busy: Mapping[str, OnBusy] = {}
         """By sender: a callback that gets the start and end of each period in which the radio is busy."""
         self.peaks: Peaks | None = None
+        self.run_end_s = inf
+        """As in `LinkModel`. A channel with collisions counts no frame in advance anyway."""
         self.spec = spec
         self._compressed_bytes = cache(spec.compressed_bytes)
         self._bytes_on_air = cache(spec.bytes_on_air)
@@ -167,7 +169,7 @@ class ChannelBase(ABC):
         """Bring the counters up to date, if they can lag."""
 
     def uncounted_until_s(self, sender: str) -> float:
-        """When the sender's latest packet starts, if it waits for the duty cycle. Otherwise a past time."""
+        """When the sender's latest packet starts, if it is not counted yet. Otherwise a past time."""
         return 0.0
 
     def waits_for_duty_cycle(self, sender: str, now_s: float) -> bool:
@@ -318,7 +320,10 @@ class ChannelModel(ChannelBase):
             airtime_s = self.spec.airtime_s(size_bytes) / self._rate_ratio(sender, target, free_s)
         start_s = self._reserve(sender, now_s, free_s, airtime_s)
         state.queue.add(now_s, start_s, size_bytes)
-        self._count(sender, target, size_bytes, data, airtime_s)
+        if start_s > self.run_end_s:
+            self._count_later(sender, now_s, _WaitingPacket(start_s, target, size_bytes, data, airtime_s))
+        else:
+            self._count(sender, target, size_bytes, data, airtime_s)
         return state.sent_s
 
     def hear(self, sender: str, hearer: str, end_s: float, size_bytes: int) -> float:
@@ -358,8 +363,9 @@ class ChannelModel(ChannelBase):
         return active
 
     def settle(self, now_s: float) -> None:
-        """Count the packets that waited for the duty cycle and have started by `now_s`."""
-        if self.duty_cycle_ratio < 1.0 and now_s != self._settled_s:
+        """Count the packets that have started by `now_s`, as `LinkModel.settle` does."""
+        may_lag = self.duty_cycle_ratio < 1.0 or now_s > self.run_end_s
+        if may_lag and now_s != self._settled_s:
             self._settled_s = now_s
             for sender in self._senders:
                 self._settle(sender, now_s)
@@ -394,14 +400,8 @@ class ChannelModel(ChannelBase):
             starts_s.append(self._reserve(sender, now_s, allowed_s, burst_s, not_before_s))
             state.duty.charge(starts_s[-1], burst_s, ratio, period_s)
         state.queue.add(now_s, starts_s[0], size_bytes)
-        # A packet that waits for the duty cycle is counted only when it starts.
-        if state.uncounted or self.waits_for_duty_cycle(sender, now_s):
-            state.uncounted.append(
-                _WaitingPacket(starts_s[0], target, size_bytes, data, airtime_s, lost_by=[])
-            )
-            self._settle(sender, now_s)
-            if self.peaks is not None and starts_s[0] > now_s:
-                self.peaks.settle_at(starts_s[0], partial(self._settle, sender))
+        if state.uncounted or self.waits_for_duty_cycle(sender, now_s) or starts_s[0] > self.run_end_s:
+            self._count_later(sender, now_s, _WaitingPacket(starts_s[0], target, size_bytes, data, airtime_s))
         else:
             self._count(sender, target, size_bytes, data, airtime_s)
         return state.sent_s
@@ -457,6 +457,12 @@ class ChannelModel(ChannelBase):
             self.on_busy[sender](earliest_s, start_s + airtime_s)
         return start_s
 
+    def _count_later(self, sender: str, now_s: float, packet: _WaitingPacket) -> None:
+        self._senders[sender].uncounted.append(packet)
+        self._settle(sender, now_s)
+        if self.peaks is not None and packet.start_s > now_s:
+            self.peaks.settle_at(packet.start_s, partial(self._settle, sender))
+
     def _settle(self, sender: str, now_s: float) -> None:
         uncounted = self._senders[sender].uncounted
         while uncounted and uncounted[0].start_s <= now_s:
@@ -485,14 +491,14 @@ class ChannelModel(ChannelBase):
 
 
 class _WaitingPacket(Struct):
-    """A packet that waits for the duty cycle. It is counted only when it starts."""
+    """A packet that waits for the duty cycle, or beyond the run's end. It is counted only when it starts."""
 
     start_s: float
     target: str | None
     size_bytes: int
     data: bool
     airtime_s: float
-    lost_by: list[str]
+    lost_by: list[str] = []
 
 
 class _Sender:

@@ -158,6 +158,7 @@ class LinkModel:
         "on_busy",
         "peaks",
         "queue_dropped",
+        "run_end_s",
         "spec",
     )  # fmt: skip
 
@@ -172,6 +173,8 @@ class LinkModel:
         self._key = key
         self.on_busy: OnBusy | None = None
         self.peaks: Peaks | None = None
+        self.run_end_s = inf
+        """A packet that starts after this time is not counted in advance. See `settle`."""
         self._busy_until_s = 0.0
         self._duty_wait_until_s = -inf
         self._last_arrival_s = 0.0
@@ -259,17 +262,18 @@ class LinkModel:
         return self.spec.pacing_ratio < 1.0 or now_s <= self._duty_wait_until_s
 
     def uncounted_until_s(self) -> float:
-        """The start time of the last packet that waits for the duty cycle, or a past time if none waits."""
+        """The start time of the last packet that `settle` has yet to count, or else a past time."""
         if not self._uncounted:
             return 0.0
         start_s, _, _, _, _ = self._uncounted[-1]
         return start_s
 
     def settle(self, now_s: float) -> None:
-        """Count the packets that waited for the duty cycle and have started by `now_s`.
+        """Count the packets that were not counted when they were queued, and have started by `now_s`.
 
-        Such a wait can outlast the run. If these packets were counted when they are sent, as all others are,
-        a sender that is limited to 1 % could show more airtime than that.
+        These are the packets that start after `run_end_s`, so that the totals have only what the run has
+        transmitted, and those that wait for the duty cycle. Otherwise a sender that is limited to 1 % could
+        show more airtime than that.
         """
         while self._uncounted:
             start_s, on_air, data, airtime_s, lost = self._uncounted[0]
@@ -312,9 +316,10 @@ class LinkModel:
             for span in spans:
                 self.on_busy(*span)
         lost = lossy and self._loss is not None and self._loss.lost(fragments, sent_s)
-        # A packet that waits for the duty cycle is counted only when it starts; see `settle`.
+        # Some packets are counted only when they start; see `settle`.
         has_duty_cycle = self.spec.duty_cycle_ratio < 1.0 or spec.duty_cycle_ratio < 1.0
-        if has_duty_cycle and (self._uncounted or self.waits_for_duty_cycle(now_s)):
+        is_held = has_duty_cycle and (self._uncounted or self.waits_for_duty_cycle(now_s))
+        if is_held or start_s > self.run_end_s:
             if self._uncounted is None:
                 self._uncounted = deque()
             self._uncounted.append((start_s, on_air, data, airtime_s, lost))

@@ -7,6 +7,7 @@ loss come from `underlay.links.link` and `underlay.access.channel`.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from math import inf
 from random import Random
 from typing import Protocol
 
@@ -70,11 +71,12 @@ class LinkHop:
     """One direction of a point-to-point link. The model is created on first use, as many links stay idle."""
 
     __slots__ = (
-        "_duty", "_meter", "_seed", "_upcoming", "arrival_of", "contended", "cut", "gateways", "link",
-        "medium", "model", "on_busy", "open", "peaks", "planned", "source", "spec", "target",
+        "_duty", "_meter", "_run_end_s", "_seed", "_upcoming", "arrival_of", "contended", "cut", "gateways",
+        "link", "medium", "model", "on_busy", "open", "peaks", "planned", "source", "spec", "target",
     )  # fmt: skip
 
-    def __init__(self, seed: int, link: Link, source: str, duty: DutyCycle) -> None:
+    def __init__(self, seed: int, link: Link, source: str, duty: DutyCycle, run_end_s: float) -> None:
+        self._run_end_s = run_end_s
         self._seed = seed
         self.link = link
         self.medium = link.name
@@ -139,6 +141,7 @@ class LinkHop:
         self.model = LinkModel(self.spec, rng, self._duty, key, self._upcoming)
         self.model.on_busy = self.on_busy
         self.model.peaks = self.peaks
+        self.model.run_end_s = self._run_end_s
         # Later packets go straight to the model.
         self.arrival_of = self.model.arrival_of
         return self.model
@@ -257,7 +260,7 @@ class Antenna:
 class Media:
     """Every hop and antenna of a network. `hops[source][target]` lists links before channels."""
 
-    def __init__(self, network: Network, seed: int, events: EventQueue) -> None:
+    def __init__(self, network: Network, seed: int, events: EventQueue, run_end_s: float = inf) -> None:
         self._events = events
         self.contended: list[ContendedChannel] = []
         self.hops: dict[str, dict[str, list[Hop]]] = {device.name: {} for device in network.devices}
@@ -270,12 +273,13 @@ class Media:
         duties = {device.name: DutyCycle() for device in network.devices}
         for link in network.links:
             for source in (link.a, link.b):
-                hop = LinkHop(seed, link, source, duties[source])
+                hop = LinkHop(seed, link, source, duties[source], run_end_s)
                 self._links.append(hop)
                 self.hops[source].setdefault(hop.target, []).append(hop)
         listeners = listeners_of(network)
         for channel in network.channels:
             self._add_channel(network, channel, seed, listeners[channel.name])
+            self._channels[channel.name].run_end_s = run_end_s
         self._queued: list[tuple[Antenna, ChannelModel]] = []
         """The senders on channels without collisions."""
         self._antenna_on: dict[tuple[ContendedChannel, str], Antenna] = {}

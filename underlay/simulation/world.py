@@ -79,7 +79,9 @@ class World:
         self._trace = TraceWriter(self._file)
         self._drops = DropRecorder(plan.find_observations, self.events, self.state, self._trace)
         nat = NatFilter(plan.network.nats, self._trace.write)
-        self.carrier = IpLayer(plan.network, plan.seed, self.events, self.state, self._drops, nat)
+        self.carrier = IpLayer(
+            plan.network, plan.seed, self.events, self.state, self._drops, nat, plan.duration_s
+        )
         self._holdings = HoldingsRecorder(plan)
         self.hosts: dict[str, Host] = {}
         self._active_hosts: set[str] = set()

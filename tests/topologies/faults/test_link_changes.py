@@ -3,6 +3,7 @@
 import pytest
 
 import topologies
+from underlay.tracing.trace import read_trace
 
 LINE = {
     "duration_s": 24,
@@ -44,13 +45,23 @@ def test_warns_about_an_ignored_rate(tmp_path):
     assert ("unused-key", "links.radio.down_rate_kbps") in warned(shared)
 
 
-def test_traffic_that_was_still_queued_at_the_end_is_reported(tmp_path):
-    """Two packets a second for 21 s take a second each, so the link is about 19 s behind at the end."""
-    load = {"links.radio.rate_kbps": 8.5, "sensor.0.period_s": 0.5, "sensor.0.payload_bytes": 1000}
-    run = topologies.run(LINE, "unconfirmed", fabric="simulation", settings=load, out=tmp_path, report=False)
-    (backlog,) = (diagnostic for diagnostic in run.summary.diagnostics if diagnostic.code == "unsent-backlog")
-    assert backlog.subjects == ("cam1 → hub",)
-    assert backlog.magnitude == pytest.approx(19, abs=2)
+@pytest.mark.parametrize("medium", [{"shared": False}, {"shared": True, "access": "queue"}], ids=str)
+def test_traffic_that_is_still_queued_at_the_end_is_not_counted(tmp_path, medium):
+    """The link gets twice what it can carry, so it sends without a pause from the first reading on."""
+    spec = LINE | {
+        "links": {"radio": {"profile": "ideal", "rate_kbps": 8.5, **medium}},
+        "ignore": ["unsent-backlog"],
+    }
+    load = {"sensor.0.period_s": 0.5, "sensor.0.payload_bytes": 1000}
+    topologies.run(spec, "unconfirmed", fabric="simulation", settings=load, out=tmp_path, report=False)
+    records = list(read_trace(next(tmp_path.rglob("trace.jsonl*"))))
+    first_s = min(record["t"] for record in records if record["event"] == "generated")
+    sent = [record for record in records if record["event"] == "link-usage" and record["source"] == "cam1"]
+    airtime_s = sum(record["airtime_s"] for record in sent)
+    frame_s = airtime_s / sum(record["frames"] for record in sent)
+    # The last frame that counts is on the air when the run ends.
+    assert airtime_s - frame_s < 24 - first_s <= airtime_s
+    assert sum(record["bytes_on_air"] for record in sent) == pytest.approx(airtime_s * 8500 / 8)
 
 
 def test_warns_about_a_late_random_fault():

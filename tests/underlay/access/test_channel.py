@@ -62,3 +62,17 @@ def test_each_hearer_loses_on_its_own() -> None:
     assert {tuple(fate) for fate in fates} == {(False, False), (False, True), (True, False), (True, True)}
     assert model.lost["a", "b"] == sum(b for b, _ in fates)
     assert 140 < model.lost["a", "b"] < 260
+
+
+@pytest.mark.parametrize("duty_cycle_ratio", [1.0, 0.5], ids=["no duty cycle", "a budget with room"])
+def test_a_packet_that_starts_after_the_run_is_not_counted(duty_cycle_ratio: float) -> None:
+    """Five packets of a second each are queued, and the run ends during the third."""
+    model = channel(LinkSpec(rate_kbps=8.0, loss_ratio=1.0), duty_cycle_ratio)
+    model.run_end_s = 2.5
+    for _ in range(5):
+        model.hear("a", "b", model.transmit("a", 0.0, 1000, target="b"), 1000)
+    model.settle(2.5)
+    assert (model.frames["a"], model.lost["a", "b"], model.bytes_on_air["a"]) == (3, 3, 3000)
+    assert model.airtime_s["a"] == model.addressed_s("a", "b") == pytest.approx(3.0)
+    model.settle(3.5)  # A real run stops a little late.
+    assert (model.frames["a"], model.lost["a", "b"]) == (4, 4)

@@ -241,3 +241,14 @@ def test_only_packets_that_wait_set_the_peak_of_a_queue() -> None:
         queue.add(0.0, start_s, size_bytes)
         assert queue.take_peak_bytes() == peak_bytes
     assert queue.take_peak_bytes() == 0
+
+
+def test_a_packet_that_starts_after_the_run_is_not_counted() -> None:
+    """Five packets of a second each are queued, and the run ends during the third."""
+    model = LinkModel(LinkSpec(rate_kbps=8.0, loss_ratio=1.0), seeded(0))
+    model.run_end_s = 2.5
+    for _ in range(5):
+        model.arrival_of(0.0, 1000, data=True)
+    model.settle(2.5)
+    assert (model.frames, model.lost, model.bytes_on_air, model.data_bytes) == (3, 3, 3000, 3000)
+    assert model.airtime_s == pytest.approx(3.0)

@@ -25,7 +25,7 @@ Burst(start_s=4.0, end_s=4.25, work_s=0.25, has_waited=False)
 
 - What does a packet need? `of_hop` and `senders_at`.
 - How busy was it? `busy_s`, `at_limit`, `most_used` and `limits`.
-- What would the totals hide? `overspending` and `backlog_diagnostics`.
+- What would the totals hide? `overspending`.
 - What can the user change? `relieving_keys`, with the names from `spec_keys`.
 """
 
@@ -51,9 +51,7 @@ from topologies.metrics.ledger.spec_keys import SpecKeys
 from topologies.metrics.ledger.totals import LIMIT_RATIO, Limit
 from topologies.metrics.records.trace_data import TraceData
 from topologies.metrics.records.usage_series import Series, UsageSeries
-from topologies.rules import runs as rules
 from topologies.spec.profiles import link_profiles
-from underlay.diagnostics import Diagnostic
 from underlay.faults import Degrade
 from underlay.support.intervals import Period, length, union, within
 from underlay.wording import with_article
@@ -283,26 +281,6 @@ class Resources:
         if len(tied) > 1:
             return replace(limit, tied=tuple(tied))
         return limit
-
-    def backlog_diagnostics(self) -> list[Diagnostic]:
-        """Warn if the totals include traffic that was still queued at the end.
-
-        Traffic is recorded when it is queued, and not when it is sent.
-        """
-        end_s = self._trace.manifest.duration_s
-        backlogs_s: dict[Resource, float] = {}
-        for resource in self.at_limit:
-            if resource.kind == "link" or resource.name == ALL_MEMBERS:
-                drained_s = max(burst.end_s for burst in self._bursts(resource))
-                if drained_s - end_s >= _RECORD_INTERVAL_S:
-                    backlogs_s[resource] = drained_s - end_s
-        if not backlogs_s:
-            return []
-        worst_first = sorted(backlogs_s, key=lambda resource: -backlogs_s[resource])
-        worst = worst_first[0]
-        where = [resource.name if resource.kind == "link" else resource.channel for resource in worst_first]
-        message = f"bytes and energy include {backlogs_s[worst]:,.0f} s of traffic still queued at the end"
-        return [rules.UNSENT_BACKLOG(message, subjects=where, magnitude=backlogs_s[worst])]
 
     def relieving_keys(self, resource: Resource) -> tuple[str, ...]:
         """The spec keys that would relieve a resource."""

@@ -10,6 +10,7 @@ import os
 import signal
 import sys
 from collections.abc import Callable, Collection, Mapping, Sequence
+from math import inf
 from multiprocessing.connection import Connection, Pipe
 from pathlib import Path
 from typing import Self, TypeVar, TypeVarTuple, cast
@@ -55,6 +56,7 @@ class Ether:
         trace_bytes_max: int | None = None,
         usage_interval_s: float = 1.0,
         frame_class: FrameClass | None = None,
+        run_end_s: float = inf,
     ) -> Self:
         """Start moving frames between `ports`. The child closes every other inherited descriptor.
 
@@ -63,6 +65,7 @@ class Ether:
             seed: the run's seed. Each direction uses the same random stream as in the simulation.
             trace: the ether's trace file, rotated at `trace_bytes_max` if that is given.
             frame_class: says which IP packets count as user data.
+            run_end_s: frames that are still queued at this time of the run are not counted.
         """
         parent_end, child_end = Pipe()
         parent = os.getpid()
@@ -74,7 +77,7 @@ class Ether:
                 become_ether(parent, [child_end.fileno(), *(port.fd for port in ports)])
                 live = trace_bytes_max is not None  # only a network that stays up bounds its trace
                 with trace_file(trace, trace_bytes_max) as file:
-                    media = Media(network, ports, seed)
+                    media = Media(network, ports, seed, run_end_s)
                     writer = TraceWriter(file)
                     EtherProcess(media, child_end, writer, usage_interval_s, frame_class, live).run()
             except OSError as problem:  # the disk is full, or the devices are gone

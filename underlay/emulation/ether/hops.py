@@ -8,6 +8,7 @@ transceivers run (see `loop`). A packet's *fate* is its arrival time, or a negat
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from math import inf
 from random import Random
 
 import msgspec
@@ -520,7 +521,8 @@ class PortTotals(msgspec.Struct, frozen=True):
 class Media:
     """All links and channels of a network. `ports` has one entry per link end and channel member."""
 
-    def __init__(self, network: Network, ports: Sequence[Port], seed: int) -> None:
+    def __init__(self, network: Network, ports: Sequence[Port], seed: int, run_end_s: float = inf) -> None:
+        self._run_end_s = run_end_s
         self._faulty = FaultyHops(seed)
         self.agenda = EventQueue()
         self.transceivers = Transceivers(network, seed, self.agenda)
@@ -550,9 +552,11 @@ class Media:
         self.agenda.now = 0.0
         for hop in self.link_hops:
             hop.restart()
+            hop.model.run_end_s = self._run_end_s
             hop.model.on_busy = self.transceivers.on_busy[hop.medium].get(hop.source)
         for shared in self.channels:
             shared.restart()
+            shared.model.run_end_s = self._run_end_s
             shared.model.on_busy = self.transceivers.on_busy[shared.channel.name]
             shared.model.set_sleepers(self.transceivers.sleepers)
         if not self.transceivers:

@@ -108,6 +108,7 @@ class EtherEmulator(Ether):
             trace_bytes_max=layout.shard_bytes_max,
             usage_interval_s=plan.usage_interval_s,
             frame_class=plan.frame_class,
+            run_end_s=plan.duration_s,
         )
         if plan.find_observations and layout.shard_bytes_max is None:
             ether.record_drops(plan.find_observations, addresses(plan.network))

@@ -275,5 +275,5 @@ def test_equally_saturated_links_are_all_named_and_a_common_warning_comes_once(t
     answer = birdhouse.question(file, seeds=1, out=tmp_path / "out", workers=1)
     links = [f"cam{n} → hub" for n in range(1, 5)]
     assert answer.lines[0][1].startswith(f"The limit is 4 links ({', '.join(links)}), each 100 % busy.")
-    (backlog,) = (diagnostic for diagnostic in answer.diagnostics if diagnostic.code == "unsent-backlog")
-    assert (sorted(backlog.subjects), backlog.choices, backlog.cases) == (links, (), ())
+    (overload,) = (diagnostic for diagnostic in answer.diagnostics if diagnostic.code == "link-overloaded")
+    assert (len(overload.subjects), overload.choices, overload.cases) == (4, (), ())

@@ -156,6 +156,19 @@ def test_a_reconfigured_link_uses_the_new_spec(tmp_path: Path) -> None:
 
 
 @pytest.mark.emulation
+@pytest.mark.parametrize("network_of", [line, radio])
+def test_frames_that_are_still_queued_at_the_end_are_not_counted(tmp_path: Path, network_of) -> None:
+    """The first frame takes over two hours, so the others start after the run's hour."""
+    with running(network_of(LinkSpec(rate_kbps=1e-5)), tmp_path, run_end_s=3600.0) as run:
+        run.start()
+        for _ in range(3):
+            run.send("a", "b", b"slow")
+        until(lambda: run.under_way() == 3)
+        run.ether.stop()
+    assert sum(record["frames"] for record in run.records("link-usage")) == 1
+
+
+@pytest.mark.emulation
 def test_a_unicast_on_a_channel_reaches_only_its_addressee(tmp_path: Path) -> None:
     """It is one transmission, and costs receive time at every device in range."""
     with running(radio(LinkSpec(rate_kbps=1000.0)), tmp_path) as run:
