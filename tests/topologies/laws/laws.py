@@ -171,7 +171,13 @@ def nearly_every_miss_has_a_reason(case, runs):
 
 def cooldown_only_settles_what_was_under_way(case, runs):
     short, long = runs.of(case.spec()), runs.of(_with_long_cooldown(case))
-    assert _changed_figures(short, long) == {}
+    changed = _changed_figures(short, long)
+    if _ends_before_the_windows_frames_are_sent(short, long):
+        # A frame counts when it is queued, but only if it is sent within the run.
+        assert short.summary.row["energy_mean_j"] <= long.summary.row["energy_mean_j"]
+        changed.pop("energy_mean_j", None)
+        changed.pop("lifetime_s", None)
+    assert changed == {}
     before, after = (
         Counter((miss.id, miss.receiver, miss.fate) for miss in run.misses) for run in (short, long)
     )
@@ -526,6 +532,26 @@ def _settled_reasons(run):
         for miss in run.misses
         if miss.fate != "under_way"
     }
+
+
+def _ends_before_the_windows_frames_are_sent(short, long):
+    """Whether a sender lacks airtime of the window in the short run, with work to fill the cool-down."""
+    series = short.data.series
+    stop_s = ceil(short.manifest.stop_s)
+    for sender, sent_s in long.data.series.sent_s.items():
+        unsent_s = long.data.series.total(sent_s, 0, stop_s) - series.total(
+            series.sent_s.get(sender, {}), 0, stop_s
+        )
+        if unsent_s > 1e-6:
+            # The senders on a channel wait for each other.
+            work_s = sum(
+                series.total(other_s, 0, stop_s)
+                for other, other_s in series.sent_s.items()
+                if other[0] == sender[0]
+            )
+            if work_s >= short.manifest.duration_s - stop_s:
+                return True
+    return False
 
 
 def _changed_figures(first, second):
