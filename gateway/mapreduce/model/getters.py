@@ -13,7 +13,8 @@ from gateway.mapreduce.model.grouping import Field, Grouping
 from gateway.mapreduce.model.joining import NearestJoin, Side
 from gateway.mapreduce.model.operators import Functions, Operator
 
-_BUILDERS = (f"{__package__}.query", f"{__package__}.operators")
+_BUILDERS = (f"{__package__}.query", Grouping.__module__)
+"""The modules whose functions wrap getters. Any other function is the user's."""
 
 
 @dataclass(frozen=True)

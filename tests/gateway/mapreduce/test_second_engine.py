@@ -18,6 +18,8 @@ pytestmark = pytest.mark.integration
 
 ROWS = 200_000
 NAMES = ("Küche", 'roof, "north"', "подвал", "温室", "حديقة")
+EVERY_ROW = {"input.same_instant": "keep"}
+"""As in DuckDB. Among so many late rows with ties, a few look like a corrected download."""
 TYPED = JobSource(
     "typed",
     "typed.py",
@@ -27,11 +29,13 @@ job = Observations().key("device", "kind").window("1d").aggregate(
     rows=Count(), n=("value", Count()), min=Min(), max=Max(), mean=Mean(), variance=Variance(), sum=Sum(),
     median=Quantile(0.5), first=First(), last=Last(),
 )""",
+    EVERY_ROW,
 )
 RAW = JobSource(
     "raw",
     "raw.py",
     IMPORT + "job = Job(lambda r: [((r.device, r.kind), r.t_event)], lambda key, times: len(set(times)))",
+    EVERY_ROW,
 )
 
 

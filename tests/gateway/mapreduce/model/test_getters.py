@@ -1,0 +1,19 @@
+"""Birdhouse's own getters are told from a user's functions, which may read any column."""
+
+import pytest
+
+from gateway.mapreduce import Mean, Observations
+from gateway.mapreduce.model.getters import user_functions
+
+
+def site(record):
+    return record.fields["site"]
+
+
+@pytest.mark.parametrize(
+    ("key", "expected"), [(["device"], set()), (["device", "kind"], set()), (["device", site], {site})]
+)
+def test_only_the_users_keys_are_user_code(key, expected):
+    light, rain = (Observations(kind).key(*key) for kind in ("light", "rain"))
+    for job in (light.aggregate(mean=Mean()), light.join(rain)):
+        assert set(user_functions(job.does)) == expected
