@@ -81,7 +81,9 @@ def test_all_show_the_same(kind, message, value, unit, text, capsys):
     (latest,) = document["latest"]
     assert (latest["main_value"], latest["unit"], latest["text"]) == (value, unit, text)
 
-    assert message_of(observation)["message"] == f"nest: {kind} {text}".strip()
+    # With several candidates there is no value, so an alert lists them.
+    alert_text = "x 1.5, y 2" if message == {"x": 1.5, "y": 2} else text
+    assert message_of(observation)["message"] == f"nest: {kind} {alert_text}".strip()
 
     samples = re.findall(r'reading_value\{.*unit="(.*)"} (\S+)', "\n".join(reading_metrics(states, NOW_S)))
     numbers = [(unit, value)] if isinstance(value, int | float) else []
