@@ -113,6 +113,8 @@ def test_routes_avoid_a_link_without_acknowledgements(tmp_path):
 def test_mininet_replays_a_link_and_a_channel_and_follows_them_with_its_routes(tmp_path):
     table = detour(2) + "4,cam2,hub,0\n"
     more = "route_convergence_s = 1\nlink = [{ between = ['cam2', 'hub'], delay_ms = 1 }]"
+    # On a busy machine, automatic dilation may repeat the run for ten minutes. No time is measured here.
+    more += "\nfabric.dilation = 1"
     result = run(tmp_path, table, "mininet", more=more, duration_s=7)
     losing = {r["link"] for r in result.trace() if r["event"] == "link-usage" and r.get("lost")}
     assert losing == {"radio", "cam2-hub"}
