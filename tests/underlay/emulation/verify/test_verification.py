@@ -127,9 +127,9 @@ def test_a_faulty_link_is_invalid(
     if lie == "slow":
         honest_rate = LinkModel.configure
 
-        def configure(model: LinkModel, spec: LinkSpec, rng: object) -> None:
+        def configure(model: LinkModel, spec: LinkSpec, rng: object, upcoming=()) -> None:
             slower = msgspec.structs.replace(spec, rate_kbps=spec.rate_kbps * 0.9)
-            honest_rate(model, slower, rng)  # type: ignore[arg-type]
+            honest_rate(model, slower, rng, upcoming)  # type: ignore[arg-type]
 
         monkeypatch.setattr(LinkModel, "configure", configure)
     with running(network, tmp_path) as run:
