@@ -37,14 +37,15 @@ def test_a_program_that_prints_without_end_does_not_fill_the_disk(tmp_path: Path
     def while_it_is_up() -> None:
         (run,) = (run for run in control.runs() if run.startswith(f"{os.getpid()}-"))
 
-        def printed() -> str:
-            return "".join(log.read_text() for log in control.logs("b", run) if "counter" in log.name)
+        def texts() -> list[str]:
+            return [log.read_text() for log in control.logs("b", run) if "counter" in log.name]
 
         def newest() -> int:
-            return max(map(int, printed().split("\n")[1:-1]), default=0)
+            # A file may begin or end within a number. Joined, two parts would give one that is never reached.
+            return max((int(line) for text in texts() for line in text.split("\n")[1:-1]), default=0)
 
         try:
-            until(lambda: printed()[:2] not in ("", "1\n"))  # what came first is gone
+            until(lambda: "".join(texts())[:2] not in ("", "1\n"))  # what came first is gone
             seen = newest()
             until(lambda: newest() > seen)
         finally:
