@@ -41,7 +41,7 @@ from underlay.hosting.notices import NoticeLimit
 from underlay.hosting.recording import Recorder
 from underlay.hosting.streams import Streams
 from underlay.hosting.timers import Timers
-from underlay.kernel.dilation import monotonic, uptime_s
+from underlay.kernel.dilation import monotonic, read_with_monotonic, uptime_s
 from underlay.node import Address, address
 from underlay.power.device_usage import DeviceUsage, written_bytes
 from underlay.tracing.trace import (
@@ -156,7 +156,8 @@ class DeviceLoop:
             # A service's clock must include the time while the machine is suspended, because its readings age
             # meanwhile. An emulated network is suspended together with the machine.
             self._elapsed_s = uptime_s
-            self._t0_s += uptime_s() - monotonic()
+            up_s, monotonic_s = read_with_monotonic(uptime_s)
+            self._t0_s += up_s - monotonic_s
         self.timers.set(("start",), max(0.0, t0_s - monotonic()), self._begin)
 
     def _begin(self, _token: int) -> None:

@@ -37,6 +37,7 @@ from underlay.hosting.process import (
     receive_message,
     send_message,
 )
+from underlay.kernel.dilation import read_with_monotonic
 from underlay.kernel.processes import wait_for_exit
 from underlay.kernel.sockets import require_loopback
 from underlay.plan import DevicePlan
@@ -77,8 +78,8 @@ class Site(msgspec.Struct, frozen=True):
         """Return the path of the device's log."""
         return self.folder / device / "log"
 
-    def next_incarnation(self, device: str) -> Incarnation:
-        """Increment the device's stored incarnation number and describe the new incarnation."""
+    def next_incarnation(self, device: str, unix_s: float) -> Incarnation:
+        """Increment the device's stored incarnation number, and describe one that begins at this time."""
         if device not in self.devices:
             raise unknown("device", device, self.devices)
         folder = self.folder / device
@@ -95,7 +96,7 @@ class Site(msgspec.Struct, frozen=True):
             addresses=self.addresses,
             ports=ports,
             hops=dict.fromkeys(self.addresses, 1),
-            clock=DeviceClock(start_s=max(time(), UNIX_S_MIN)),  # a machine may boot in 1970
+            clock=DeviceClock(start_s=max(unix_s, UNIX_S_MIN)),  # a machine may boot in 1970
             duration_s=inf,
             usage_interval_s=1.0,
             store=self.store(device),
@@ -164,8 +165,8 @@ class LocalDevices:
             self._preloaded = True
             preload(())
         for device in wanted:
-            incarnation = self.site.next_incarnation(device)
-            self._running[device] = _Process(incarnation)
+            unix_s, zero_s = read_with_monotonic(time)
+            self._running[device] = _Process(self.site.next_incarnation(device, unix_s), zero_s)
         deadline_s = monotonic() + READY_TIMEOUT_S
         for device in wanted:
             self._await_ready(device, deadline_s)
@@ -225,8 +226,8 @@ class LocalDevices:
 class _Process:
     """A device's child process."""
 
-    def __init__(self, incarnation: Incarnation) -> None:
-        self.zero_s = monotonic()
+    def __init__(self, incarnation: Incarnation, zero_s: float) -> None:
+        self.zero_s = zero_s
         """The monotonic time of the device's t = 0. Using its ready time would skew the clocks."""
         # Only the child keeps the write end, so its exit makes `exit_fd` readable.
         self.exit_fd, write_end = os.pipe()

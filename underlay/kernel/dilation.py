@@ -12,6 +12,7 @@ the kernel or to a library convert it, with `real_s`. Outside a dilated run, thi
 from __future__ import annotations
 
 import time
+from collections.abc import Callable
 
 _factor = 1.0
 _real_monotonic = time.monotonic
@@ -38,6 +39,20 @@ def uptime_s() -> float:
     if hasattr(time, "CLOCK_BOOTTIME"):
         return time.clock_gettime(time.CLOCK_BOOTTIME) / _factor
     return monotonic()
+
+
+def read_with_monotonic(clock: Callable[[], float]) -> tuple[float, float]:
+    """A reading of another clock, and the `monotonic` time of that reading.
+
+    On a busy machine, the process may lose the processor between two readings. So this tries three times, and
+    returns the quickest attempt.
+    """
+    attempts = []
+    for _ in range(3):
+        before_s, reading_s, after_s = monotonic(), clock(), monotonic()
+        attempts.append((after_s - before_s, reading_s, after_s))
+    _, reading_s, monotonic_s = min(attempts)
+    return reading_s, monotonic_s
 
 
 def unix_s() -> float:

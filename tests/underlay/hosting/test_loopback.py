@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
+from pkgutil import resolve_name
 from time import monotonic, sleep, time
 
 import msgspec
@@ -143,9 +144,22 @@ def test_devices_find_each_other_and_show_unix_time(
         assert not (here.folder / "front" / "trace.jsonl").exists()
 
 
-def test_clocks_agree_however_long_devices_take_to_start(
-    site: Callable[..., Site], call: Callable[[str], Caller]
-) -> None:
+def stalling_once(clock):
+    """A clock whose first reader loses the processor just after the reading."""
+    stalls_s = [0.05]
+
+    def read():
+        reading = clock()
+        sleep(stalls_s.pop() if stalls_s else 0.0)
+        return reading
+
+    return read
+
+
+@pytest.mark.parametrize("clock", ["loopback.time", "device_loop.uptime_s"])
+def test_clocks_agree_however_long_devices_take_to_start(site, call, monkeypatch, clock):
+    target = f"underlay.hosting.{clock}"
+    monkeypatch.setattr(target, stalling_once(resolve_name(target)))
     place = site(quick=Timekeeper, slow=partial(Timekeeper, 0.1))
     with LocalDevices(place) as hosts:
         hosts.start()
