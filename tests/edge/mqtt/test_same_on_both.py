@@ -41,13 +41,16 @@ def test_the_same_scenario_gives_the_same_local_messages(tmp_path: Path, qos: Qo
 
 
 class WakingStar(SleepingStar):
-    """Wakes for each observation, and sleeps as soon as its backlog is empty."""
+    """Is awake while it has a backlog. Like the real cycle, it is never woken while it is awake."""
+
+    is_awake = False
 
     def on_message(self, ctx, sender, message):
         super().on_message(ctx, sender, message)
-        if isinstance(message, Observed):
+        was_awake, self.is_awake = self.is_awake, bool(self.backlog().observations)
+        if self.is_awake and not was_awake:
             self.on_wake(ctx)
-        elif not self.backlog().observations:
+        elif was_awake and not self.is_awake:
             self.on_sleep(ctx)
 
 
