@@ -137,6 +137,8 @@ def test_a_disk_that_stopped_in_the_middle_of_an_expiry_founds_a_group_that_serv
     with Disks(folder, load(folder)) as disks:
         assert OfflineReplica(disks, "store2/g1").machine.query((b"GET", b"key1")).value == b"v"
     with running(folder):
+        # Until the leader has deleted the expired keys, a backup has them, with their past deadlines.
+        until(folder, lambda now: all(replica.keys == len(ITEMS) for replica in now.replicas))
         assert contents(folder) == ITEMS
 
 
