@@ -275,6 +275,8 @@ class Manifest(msgspec.Struct, frozen=True):
     """The patterns of the programs' figures. Empty in a simulation, which runs no programs."""
     programs: dict[str, bool] = {}
     """The names of the spec's programs, and whether each has `ready`."""
+    is_own_program: bool = False
+    """Whether the architecture consists of the user's programs. False in older manifests."""
 
     @property
     def is_plain(self) -> bool:

@@ -17,6 +17,7 @@ from topologies.planning.load.periods import daylight_sources, periods_s, rare_e
 from topologies.planning.load.workloads import workloads
 from topologies.planning.run_schedule import schedule_of
 from topologies.samples import SampleSource, write_samples
+from topologies.spec.architectures.program import ProgramOptions
 from underlay.paths.tcp import TcpTuning
 from underlay.plan import Plan
 from underlay.run_files import program_logs
@@ -67,6 +68,7 @@ def manifest_of(experiment: Experiment, chosen: FabricChoice, validity: Emulatio
         expect=spec.expect,
         has_sensors=bool(spec.sensor),
         has_own_protocol=experiment.protocol is not None,
+        is_own_program=isinstance(experiment.options, ProgramOptions),
         tcp_window_bytes=_tcp_window_bytes(experiment),
         ignore=spec.ignore,
         sun=experiment.sun,

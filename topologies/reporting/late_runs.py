@@ -57,13 +57,13 @@ def remedies(manifests: Sequence[Manifest]) -> list[Remedy]:
     factor = max(run.dilation_needed or run.dilation for run in runs)
     time = seconds(round(sum(SETUP_S + factor * run.duration_s for run in runs)))
     machine = "" if all(run.dilation_needed for run in late) else " on a less busy machine"
-    return [
-        Remedy(f"to simulate instead{place}", f"{command.removeprefix('sudo ')} --fabric simulation"),
-        Remedy(
-            f"for a valid run{machine} (about {time}){place}",
-            f"{command} --fabric mininet --dilation {factor:g}",
-        ),
-    ]
+    valid = Remedy(
+        f"for a valid run{machine} (about {time}){place}", f"{command} --fabric mininet --dilation {factor:g}"
+    )
+    if any(run.is_own_program for run in runs):  # The simulation would refuse the whole command.
+        return [valid]
+    simulated = Remedy(f"to simulate instead{place}", f"{command.removeprefix('sudo ')} --fabric simulation")
+    return [simulated, valid]
 
 
 def _without_replaced_options(words: Sequence[str]) -> list[str]:

@@ -145,3 +145,9 @@ def test_the_throughput_of_a_late_run_is_marked(figure, late_s):
 def test_a_late_run_of_programs_is_neither_simulated_nor_dilated(fields):
     late_run = manifest(verdict=late(None), command="birdhouse run a.toml", dilation_needed=4.0, **fields)
     assert [remedy.command for remedy in remedies([late_run])] == ["birdhouse run a.toml"]
+
+
+def test_a_comparison_with_own_programs_is_not_simulated_even_if_only_another_run_was_late():
+    command = "birdhouse compare a.toml"
+    runs = [manifest(command=command, is_own_program=True), manifest(command=command, verdict=late(None))]
+    assert [remedy.command for remedy in remedies(runs)] == [f"{command} --fabric mininet --dilation 1"]

@@ -87,6 +87,7 @@ def test_figures_and_reasons_are_those_of_the_programs(tmp_path):
     machine = socket.gethostname()
     run = topologies.run(tmp_path / "s.toml", fabric="mininet", out=tmp_path / "out", report=False)
     assert socket.gethostname() == machine
+    assert run.manifest.is_own_program
     assert "cam1 beside relay1" in (run.folder / "logs/cam1-source.log").read_text()
 
     trace = TraceData.of(run.folder)
@@ -188,7 +189,9 @@ def test_the_simulation_refuses_programs_but_runs_the_others(tmp_path):
     assert not (tmp_path / "both").exists()
     with pytest.raises(InputError, match="cannot run in the simulation"):
         Simulation().run(build_plan(build_experiment(load_spec(path), "mine")), tmp_path)
-    assert topologies.run(path, "star", fabric="simulation", out=tmp_path / "star", report=False).summary
+    star = topologies.run(path, "star", fabric="simulation", out=tmp_path / "star", report=False)
+    assert star.summary
+    assert not star.manifest.is_own_program
 
 
 def test_auto_does_not_fall_back_to_the_simulation(tmp_path, monkeypatch):

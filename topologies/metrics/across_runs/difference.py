@@ -18,7 +18,7 @@ from topologies.notebook_view import Displayed, View
 from topologies.rules import runs as rules
 from underlay.diagnostics import Diagnostic, texts
 
-_UNCOMPARED = ("schema", "command", "verdict", "has_own_protocol", "diagnostics", "ignore")
+_UNCOMPARED = ("schema", "command", "verdict", "has_own_protocol", "is_own_program", "diagnostics", "ignore")
 _PARITY = {True: "within", False: "OUTSIDE", None: ""}
 _UNRELIABLE = "the run is INVALID, so its figures are unreliable"
 _FILE = " (SHA-256)"
