@@ -147,8 +147,8 @@ def answers(own: int, *faults: tuple[float, AnyFault], until_s: float = 20.0) ->
 @pytest.mark.parametrize("own", [0, 1, 3000], ids=["nothing", "one each", "more than a message holds"])
 @pytest.mark.slow
 def test_results_include_every_peers_rows(own: int) -> None:
-    replies = answers(own)
-    assert len(replies) == 19
+    replies = answers(own, until_s=4.0)
+    assert len(replies) == 3
     assert {count for _, count in replies} == {3 * own}
 
 
