@@ -192,6 +192,15 @@ def _no_process_after_a_failure(request: pytest.FixtureRequest) -> Iterator[None
         end_processes_of(owner)
 
 
+@pytest.fixture(autouse=True)
+def _few_repetitions_beside_other_tests(request: pytest.FixtureRequest) -> Iterator[None]:
+    """Other tests make a patient test's runs late. It must not spend ten minutes on getting a valid one."""
+    with pytest.MonkeyPatch.context() as patch:
+        if request.node.get_closest_marker("patient"):
+            patch.setattr("topologies.running.time_budget.EXTRA_S", 45.0)
+        yield
+
+
 def pytest_runtest_setup(item: pytest.Item) -> None:
     """Skip a test whose marks name something that this machine lacks, or fail it in CI."""
     missing = [*missing_programs(item), *missing_in_system(item)]
