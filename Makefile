@@ -9,7 +9,7 @@ BIN := .venv/bin
 PYTHON ?=
 export PYTHON
 SEEDS ?= 1000
-STAGES := short-mininet short user root compute alone long
+STAGES := short-mininet short user root compute alone long long-alone
 CHECKS := check-format check-lint check-types check-imports check-sets
 MUTMUT := build/mutmut-3.10.0
 # Finished rows are reused until a tracked file changes.
@@ -96,7 +96,7 @@ format: dev ## format the code and apply the safe lint fixes
 
 soak: dev ## try every seeded test with SEEDS seeds (make soak SEEDS=10000), then the long tests and make parity
 	$(BIN)/python -m pytest -m "(sweep or hypothesis) and not emulation and not netem" -n auto --seeds $(SEEDS) --timeout 0
-	$(MAKE) test-full STAGES=long
+	$(MAKE) test-full STAGES="long long-alone"
 	$(MAKE) parity
 
 parity: setup ## compare the simulation with Mininet on an idle machine (make parity ROWS='3MB/* sleep/*')

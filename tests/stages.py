@@ -8,11 +8,14 @@ cheap, and needs only pytest's process. `pyproject.toml` defines the marks, and 
 
 import json
 import re
+from collections import defaultdict
+from math import ceil
 from pathlib import Path
+from zlib import crc32
 
 import pytest
 
-STAGES = ("short-mininet", "short", "user", "root", "compute", "alone", "long", "netem")
+STAGES = ("short-mininet", "short", "user", "root", "compute", "alone", "long", "long-alone", "netem")
 
 LONG = (
     # Sweeps and large tables of inputs.
@@ -34,6 +37,7 @@ LONG = (
     # Whole studies, and large inputs.
     "tests/kv/sharding/test_pause.py::test_10_000_keys",
     "tests/topologies/studies/campaigns/test_stored_folders.py::test_a_report_executes_neither",
+    "tests/topologies/planning/test_quickstart_retention.py::test_the_disks_stop_growing",
     "tests/topologies/studies/questions/test_bundled.py",
     # The manual's longer pages. CI runs the README, the tutorial, the reference and the chapters on data.
     "tests/docs/test_commands.py::test_page_works_without_root[docs/algorithms/",
@@ -51,36 +55,87 @@ LONG = (
     "tests/tools/test_setup.py",
     "tests/tools/test_vagrant_commands.py",
 )
-"""Prefixes of the tests that take too long for CI. They leave the stages `user` and `compute` for `long`."""
+"""Prefixes of the tests that take too long for CI."""
 
+SAMPLED = (
+    # Tables of inputs, where each case runs a whole job or import.
+    "tests/birdhouse/cli/test_broken_lines.py",
+    "tests/gateway/imports/client/test_applied_meanings.py",
+    "tests/gateway/imports/client/test_conflicts.py",
+    "tests/gateway/imports/client/test_stored_before.py",
+    "tests/gateway/mapreduce/model/test_time_weighted.py",
+    "tests/gateway/mapreduce/test_error_codes.py",
+    "tests/gateway/mapreduce/test_repeated_rows.py",
+    "tests/gateway/mapreduce/test_times_and_units.py",
+    # Planted bugs, which test the tests.
+    "tests/examples/test_kits.py::test_a_planted_bug_",
+    "tests/kv/races/test_races.py::test_a_planted_race_",
+    # Variants of a long simulation.
+    "tests/edge/queues/test_device_queue.py::test_an_overloaded_link_",
+    "tests/gateway/ingest/test_flood.py",
+    "tests/topologies/laws/test_spares.py::test_they_hold_with_photographs",
+    "tests/topologies/metrics/ledger/test_blame.py::test_the_range_of_a_fault_",
+    "tests/topologies/metrics/ledger/test_rerouting.py::test_an_outage_is_charged_",
+    "tests/topologies/metrics/test_one_off_faults.py",
+    "tests/topologies/network/test_large_networks.py",
+    "tests/topologies/planning/test_gossip.py",
+    "tests/topologies/planning/test_gossip_quiet.py",
+    "tests/topologies/planning/test_pictures.py::test_a_megabyte_",
+    "tests/topologies/planning/test_redundant_gateways.py",
+    "tests/topologies/planning/test_sleep_state.py::test_a_short_run_projects_",
+    # Many runs on Mininet, in real time.
+    "tests/parity/test_parity.py",
+    "tests/topologies/test_qos_0.py::test_it_sends_fewer_bytes_on_mininet_too",
+)
+"""Prefixes of the tests with too many costly cases for CI. It runs a third of each test's cases."""
+
+_OUTSIDE_CI = {"user": "long", "compute": "long", "root": "long-alone", "alone": "long-alone"}
+"""Where each stage's tests go if CI leaves them out. `make test` always keeps its own."""
 _CI_SEEDS = 2
 _CI_TRIES_ALL_SEEDS = ("tests/gateway/test_races.py", "tests/kv/races/", "tests/topologies/laws/")
-"""These seeds are chosen samples. Of any other sweep in `compute`, `long` has all but the first few."""
+"""These seeds are chosen samples. Of any other sweep without root, CI tries only the first few."""
 
 _SLOW = {"experiment", "slow"}
 _NEEDS_MORE = {"emulation", "integration", "needs", "netem", "root"}
 _NOT_SHORT = _SLOW | _NEEDS_MORE
 _END_TO_END = Path(__file__).with_name("end_to_end")
 _FILE_MARKS = re.compile(r"^pytestmark = (?:\[.*?\]|[^\n]*)", re.MULTILINE | re.DOTALL)
-_COMPUTE_TIMEOUT_S = 900
-"""Replaces each test's own limit. At its low priority, `compute` may get less than a tenth of a core."""
+_SHARED_TIMEOUT_S = 900
+"""Replaces each test's own limit in `compute` and `root`, which share the machine.
+
+At its low priority, `compute` may get less than a tenth of a core. A command that is late on Mininet may
+repeat its runs for ten minutes.
+"""
 
 
 def divide(items: list[pytest.Item]) -> dict[str, list[pytest.Item]]:
     """The tests of each stage. The first two stages are `make test`."""
     by_stage: dict[str, list[pytest.Item]] = {stage: [] for stage in STAGES}
+    movable = [item for item in items if stage_of(item) in _OUTSIDE_CI]
+    left_out = {item.nodeid for item in movable if item.nodeid.startswith(LONG) or _is_extra_seed(item)}
+    cases = [item.nodeid for item in movable if item.nodeid.startswith(SAMPLED)]
+    left_out |= beyond_sample([case for case in cases if case not in left_out])
     for item in items:
         stage = stage_of(item)
-        if stage in ("user", "compute") and item.nodeid.startswith(LONG):
-            stage = "long"
-        if stage == "compute" and _is_extra_seed(item):
-            stage = "long"
-        by_stage[stage].append(item)
+        by_stage[_OUTSIDE_CI[stage] if item.nodeid in left_out else stage].append(item)
     return by_stage
+
+
+def beyond_sample(cases: list[str]) -> set[str]:
+    """All but a third of each test's cases, rounded up.
+
+    A hash of the name decides. Every third case might always have the same value of one parameter.
+    """
+    by_test = defaultdict(list)
+    for case in sorted(cases, key=lambda case: (crc32(case.encode()), case)):
+        by_test[case.partition("[")[0]].append(case)
+    return {case for group in by_test.values() for case in group[ceil(len(group) / 3) :]}
 
 
 def _is_extra_seed(item: pytest.Item) -> bool:
     if "sweep" not in marks_of(item) or item.nodeid.startswith(_CI_TRIES_ALL_SEEDS):
+        return False
+    if stage_of(item) not in ("user", "compute"):
         return False
     seed = item.callspec.params["seed"]
     return isinstance(seed, int) and seed >= _CI_SEEDS
@@ -137,8 +192,8 @@ class Selection:
 
     def pytest_collection_modifyitems(self, config: pytest.Config, items: list[pytest.Item]) -> None:
         by_stage = divide(items)
-        for item in by_stage["compute"]:
-            item.add_marker(pytest.mark.timeout(_COMPUTE_TIMEOUT_S), append=False)
+        for item in [*by_stage["compute"], *by_stage["root"]]:
+            item.add_marker(pytest.mark.timeout(_SHARED_TIMEOUT_S), append=False)
 
         for file in {item.path for item in by_stage["short"]}:
             if has_no_short_test(file):

@@ -5,11 +5,12 @@ import os
 import re
 import subprocess
 import sys
+from collections import Counter
 from pathlib import Path
 
 import pytest
 
-from tests.stages import LONG, STAGES
+from tests.stages import LONG, SAMPLED, STAGES, beyond_sample
 from tools import run_tests
 
 pytestmark = pytest.mark.integration
@@ -128,8 +129,37 @@ def test_make_test_has_every_case_that_is_not_slow_and_one_seed(tmp_path, stage,
     assert re.findall(r"::test_(.*)", output) == tests
 
 
-def test_each_prefix_of_the_long_tests_names_a_file():
-    assert [prefix for prefix in LONG if not (ROOT / prefix.partition("::")[0]).is_file()] == []
+def test_each_prefix_of_the_long_tests_names_a_test():
+    for prefix in (*LONG, *SAMPLED):
+        file, _, test = prefix.partition("::")
+        assert f"def {test.partition('[')[0]}" in (ROOT / file).read_text(encoding="utf-8"), prefix
+
+
+def test_a_sample_has_a_third_of_each_test_whatever_the_order_of_its_cases():
+    table = [f"a.py::test_table[{row}-{column}]" for row in range(10) for column in "xyz"]
+    cases = ["a.py::test_plain", "a.py::test_pair[0]", "a.py::test_pair[1]", *table]
+    sample = set(cases) - beyond_sample(cases)
+    tests = Counter(case.partition("[")[0] for case in sample)
+    assert tests == {"a.py::test_plain": 1, "a.py::test_pair": 1, "a.py::test_table": 10}
+    assert {case[-2] for case in sample.intersection(table)} == set("xyz")
+    assert beyond_sample(cases[::-1]) == beyond_sample(cases)
+
+
+def test_the_cases_beyond_a_sample_go_to_the_long_stage_with_the_same_privileges(tmp_path):
+    file = tmp_path / "tests/parity/test_parity.py"
+    file.parent.mkdir(parents=True)
+    table = "@pytest.mark.{0}\n@pytest.mark.parametrize('case', range(3))\ndef test_{0}(case): ...\n"
+    file.write_text("import pytest\n" + "".join(map(table.format, ("smoke", "slow", "emulation"))))
+    expected = {
+        "short": ["smoke"] * 3,
+        "compute": ["slow"],
+        "long": ["slow"] * 2,
+        "alone": ["emulation"],
+        "long-alone": ["emulation"] * 2,
+    }
+    for stage, tests in expected.items():
+        output = run_pytest(tmp_path, "--collect-only", f"--stage={stage}")
+        assert re.findall(r"::test_(\w+)", output) == tests
 
 
 def test_the_short_stage_imports_no_file_of_integration_tests(tmp_path):
@@ -153,7 +183,8 @@ def test_a_test_fails_if_it_lacks_a_mark(tmp_path):
 @pytest.mark.needs("make")
 def test_ci_runs_every_stage_once_except_long_and_netem():
     (rest,) = re.findall(r"^make test-full STAGES=\"(.*?)\"", (ROOT / ".ci/run").read_text(), re.MULTILINE)
-    assert [*stages_of("test"), *rest.split(), "long"] == stages_of("test-full") == list(run_tests.STAGES)
+    stages = [*stages_of("test"), *rest.split(), "long", "long-alone"]
+    assert stages == stages_of("test-full") == list(run_tests.STAGES)
     assert [*run_tests.STAGES, "netem"] == list(STAGES)
 
 

@@ -51,6 +51,7 @@ STAGES = {
     "compute": Stage("whole experiments and extra seeds", "user", _WORKERS),
     "alone": Stage("tests on Mininet that need the machine to themselves", "root", 0),
     "long": Stage("long tests and further seeds, which CI leaves out", "user", _WORKERS),
+    "long-alone": Stage("further cases on Mininet, which CI leaves out", "root", 0),
 }
 _WAITING_STAGES = ("user", "root")
 """Their tests often wait for real processes, and do not mind other work on the machine."""
