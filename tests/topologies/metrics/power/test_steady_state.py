@@ -59,6 +59,21 @@ def test_a_sleeper_has_settled_after_its_first_connection_since_power_on():
     assert state.spans == [(5, 35), (75, 95)]
 
 
+@pytest.mark.parametrize("late", range(1, 8))
+@pytest.mark.parametrize("window", [(2, 30), (10, 30)], ids=["time to spare", "whole periods"])
+@pytest.mark.parametrize(("first_s", "error_s"), [(1.97, 0.06), (2.03, -0.06), (3.5, 0.06)])
+def test_a_wake_up_that_is_off_schedule_does_not_change_the_rate(late, window, first_s, error_s):
+    woke_s = [first_s + 4 * n + error_s * (n == late) for n in range(9)]
+    ((start_s, stop_s),) = steady(window, [4], awake=[(at_s, at_s + 1.3) for at_s in woke_s]).spans
+    assert 4 * sum(start_s < at_s <= stop_s for at_s in woke_s) == pytest.approx(stop_s - start_s)
+    assert stop_s - start_s >= 16 - 1e-9
+
+
+def test_a_sleeper_that_stays_awake_keeps_the_end_of_its_window():
+    awake = [(1, 2), (11, 12), (21, 22), (31, 200)]
+    assert steady((0, 95), [10], awake=awake).spans == [(5, 95)]
+
+
 def test_an_excluded_span_splits_the_steady_state():
     state = steady((0, 70), [10], without=[(32, 48)])
     assert state.spans == [(12, 32), (50, 70)]

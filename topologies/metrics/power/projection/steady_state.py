@@ -3,12 +3,18 @@
 A window of 2.5 periods holds two readings or three, so its mean power is 20 % off either way. A window of
 whole periods holds the same work wherever it starts. It is placed as late as possible, because a device's
 first period also pays for handshakes that never recur.
+
+A wake-up that is a little late can cross an end of the window, which then has one too many or too few. At one
+end the sleeper has then just woken up, and at the other its last wake-up was almost a period ago. Such a
+window is moved back, so that it ends in the middle of a sleep.
 """
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections.abc import Sequence
 from math import floor, lcm
+from operator import itemgetter
 from typing import NamedTuple
 
 from underlay.power.energy_meter import DeviceMeter
@@ -61,10 +67,11 @@ def steady_state(
     common_ms = lcm(*(round(1e3 * period_s) for period_s in periods_s))
     if periods_s and 0 < common_ms < 1e3 * (stop_s - start_s) / 2:
         cycles_s.insert(0, max(common_ms / 1e3, cycles_s[0]))
+    awake = list(meter.awake.spans())
     for cycle_s in cycles_s:
         # Try without the start-up first, and then with all powered time.
         for candidates in (settled, usable):
-            spans = _whole_cycles(candidates, cycle_s)
+            spans = _whole_cycles(candidates, cycle_s, awake, shortest_period_s)
             if spans:
                 return SteadyState(spans, cycle_s, candidates)
     return SteadyState(spans=usable, cycle_s=0.0, usable=usable)
@@ -83,10 +90,35 @@ def _settled_s(meter: DeviceMeter, on_s: float, period_s: float) -> float:
     return on_s + period_s
 
 
-def _whole_cycles(spans: Sequence[Span], cycle_s: float) -> list[Span]:
+def _whole_cycles(
+    spans: Sequence[Span], cycle_s: float, awake: Sequence[Span], shortest_period_s: float
+) -> list[Span]:
     trimmed = []
     for start_s, stop_s in spans:
-        cycles = (stop_s - start_s) / cycle_s + 1e-9
-        if cycles >= 1:
-            trimmed.append((stop_s - cycle_s * floor(cycles), stop_s))
+        cycles = _last_cycles(start_s, stop_s, cycle_s)
+        if cycles is None:
+            continue
+        sleeps = gaps(awake, stop_s - shortest_period_s, stop_s)
+        if sleeps and _has_wake_up_crossed(cycles, awake, shortest_period_s):
+            slept_s, woke_s = sleeps[-1]
+            cycles = _last_cycles(start_s, (slept_s + woke_s) / 2, cycle_s) or cycles
+        trimmed.append(cycles)
     return trimmed
+
+
+def _last_cycles(start_s: float, stop_s: float, cycle_s: float) -> Span | None:
+    count = floor((stop_s - start_s) / cycle_s + 1e-9)
+    return (stop_s - cycle_s * count, stop_s) if count >= 1 else None
+
+
+def _has_wake_up_crossed(span: Span, awake: Sequence[Span], period_s: float) -> bool:
+    """Whether the sleeper has just woken up at one end, and over half a period longer ago at the other."""
+    ends = []
+    for end_s in span:
+        earlier_count = bisect_right(awake, end_s, key=itemgetter(0))
+        if not earlier_count:
+            return False
+        woke_s, slept_s = awake[earlier_count - 1]
+        ends.append((end_s - woke_s, end_s < slept_s))
+    (recent_s, is_awake), (distant_s, _) = sorted(ends)
+    return is_awake and distant_s - recent_s > period_s / 2
