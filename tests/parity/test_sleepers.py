@@ -5,8 +5,9 @@ import pytest
 import birdhouse
 
 SPEC = {
-    "duration_s": 17,
-    "warmup_s": 2,
+    # All devices sleep at both ends of the measurement, so a late wake-up does not change their count.
+    "duration_s": 16.5,
+    "warmup_s": 1.5,
     "deadline_s": 3,
     "network": {"shape": "tree", "birdhouses": 3, "relays": 1},
     "links": {
