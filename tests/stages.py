@@ -122,9 +122,9 @@ def divide(items: list[pytest.Item]) -> dict[str, list[pytest.Item]]:
 
 
 def beyond_sample(cases: list[str]) -> set[str]:
-    """All but a third of each test's cases, rounded up.
+    """The cases that CI leaves out. It keeps a third of each test's cases, rounded up.
 
-    A hash of the name decides. Every third case might always have the same value of one parameter.
+    A hash of the name chooses them, because taking every third case could miss some values of a parameter.
     """
     by_test = defaultdict(list)
     for case in sorted(cases, key=lambda case: (crc32(case.encode()), case)):

@@ -112,7 +112,10 @@ def _last_cycles(start_s: float, stop_s: float, cycle_s: float) -> Span | None:
 
 
 def _has_wake_up_crossed(span: Span, awake: Sequence[Span], period_s: float) -> bool:
-    """Whether the sleeper has just woken up at one end, and over half a period longer ago at the other."""
+    """Whether the times since the last wake-up differ by over half a period at the span's two ends.
+
+    The sleeper must also still be awake at the end with the shorter time.
+    """
     ends = []
     for end_s in span:
         earlier_count = bisect_right(awake, end_s, key=itemgetter(0))
