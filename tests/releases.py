@@ -11,6 +11,7 @@ COMMITS = {
     "0.4.0": "ff4af002",
     "0.6.0": "bbeac72e",
     "0.10.0": "e00c6254",
+    "0.11.0": "2460824e",
 }
 """The releases whose code a test runs, oldest first."""
 LAST_RELEASE = list(COMMITS)[-1]

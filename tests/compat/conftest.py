@@ -19,6 +19,7 @@ from tests.compat.interface import RELEASED
         "3a1bec65",
         "31dee8a8",
         "e00c6254",
+        "2460824e",
     ]
 )
 def release(request):

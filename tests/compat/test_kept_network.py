@@ -27,6 +27,7 @@ pytestmark = [pytest.mark.emulation, pytest.mark.patient]
         pytest.param("3a1bec65", "live-sharded.toml", marks=pytest.mark.slow),
         pytest.param("31dee8a8", "live-sharded.toml", marks=pytest.mark.slow),
         pytest.param("e00c6254", "live-sharded.toml", marks=pytest.mark.slow),
+        pytest.param("2460824e", "live-sharded.toml", marks=pytest.mark.slow),
     ],
 )
 def test_observations_keys_numbers_and_the_clock_go_on(stored, release, spec, tmp_path):

@@ -19,7 +19,9 @@ from tests.compat.wrong_dates import digest_of_replays
 from topologies.explaining.stored_observations import stored_observations
 
 
-@pytest.mark.parametrize("release", ["655defdc", "bbeac72e", "dbc936d1", "3a1bec65", "31dee8a8", "e00c6254"])
+@pytest.mark.parametrize(
+    "release", ["655defdc", "bbeac72e", "dbc936d1", "3a1bec65", "31dee8a8", "e00c6254", "2460824e"]
+)
 def test_gap_limit_and_integrity_records_are_read(release):
     recorded = json.loads((RELEASED / release / FILE).read_text())
     values = {key.encode(): bytes.fromhex(value) for key, value in recorded.items()}
@@ -57,7 +59,7 @@ def test_a_slot_from_0_6_0_gets_its_pause_back_only_before_the_upgrade(first, li
 
 
 @pytest.mark.parametrize("is_upgraded", [True, False])
-@pytest.mark.parametrize("release", ["bbeac72e", "dbc936d1", "3a1bec65", "31dee8a8", "e00c6254"])
+@pytest.mark.parametrize("release", ["bbeac72e", "dbc936d1", "3a1bec65", "31dee8a8", "e00c6254", "2460824e"])
 def test_a_key_that_was_set_aside_returns_only_before_the_upgrade(release, is_upgraded):
     records = Records()
     for key, value in json.loads((RELEASED / release / paused_store.FILE).read_text()).items():
@@ -80,7 +82,15 @@ def test_a_key_that_was_set_aside_returns_only_before_the_upgrade(release, is_up
 @pytest.mark.integration
 @pytest.mark.parametrize(
     ("release", "version"),
-    [("655defdc", 3), ("bbeac72e", 4), ("dbc936d1", 5), ("3a1bec65", 5), ("31dee8a8", 5), ("e00c6254", 5)],
+    [
+        ("655defdc", 3),
+        ("bbeac72e", 4),
+        ("dbc936d1", 5),
+        ("3a1bec65", 5),
+        ("31dee8a8", 5),
+        ("e00c6254", 5),
+        ("2460824e", 5),
+    ],
 )
 def test_a_stamp_gives_the_feature_levels_of_its_hosts(stored, release, version):
     stamps = stored(f"{release}/packed").rglob(STAMP)

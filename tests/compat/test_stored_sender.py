@@ -16,7 +16,7 @@ from tests.gateway.sending.board import Board, counts
 from tests.gateway.sending.fake_service import FakeService
 
 
-@pytest.fixture(params=["dbc936d1", "3a1bec65", "31dee8a8", "e00c6254"])
+@pytest.fixture(params=["dbc936d1", "3a1bec65", "31dee8a8", "e00c6254", "2460824e"])
 def release(request):
     return request.param
 

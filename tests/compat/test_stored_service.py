@@ -27,6 +27,7 @@ pytestmark = [*map(pytest.mark.needs, ("curl", "redis-cli", "mosquitto")), pytes
         pytest.param("3a1bec65/cluster", marks=pytest.mark.slow),
         pytest.param("31dee8a8/cluster", marks=pytest.mark.slow),
         pytest.param("e00c6254/cluster", marks=pytest.mark.slow),
+        pytest.param("2460824e/cluster", marks=pytest.mark.slow),
     ],
 )
 def test_a_folder_is_served_whole_and_takes_readings(stored, name):

@@ -26,6 +26,7 @@ MODELS = {
     "3a1bec65": 6,
     "31dee8a8": 9,
     "e00c6254": 10,
+    "2460824e": 11,
 }
 
 
@@ -113,6 +114,7 @@ def test_a_run_gives_its_stored_summary(stored, release, read):
         "3a1bec65": 16,
         "31dee8a8": 19,
         "e00c6254": 20,
+        "2460824e": 23,
     }
     assert then.pop("revision") == revisions[release]
     assert changed(then, plain(read(folder))) == []
@@ -147,7 +149,17 @@ def test_a_report_is_written(stored, release, name, word, tmp_path):
 
 @pytest.mark.parametrize(
     "release",
-    ["9b1b428f", "ff4af002", "655defdc", "bbeac72e", "dbc936d1", "3a1bec65", "31dee8a8", "e00c6254"],
+    [
+        "9b1b428f",
+        "ff4af002",
+        "655defdc",
+        "bbeac72e",
+        "dbc936d1",
+        "3a1bec65",
+        "31dee8a8",
+        "e00c6254",
+        "2460824e",
+    ],
 )
 def test_a_run_with_sleeping_devices_reads_as_it_did(stored, release):
     folder = stored(f"{release}/sleepers")
@@ -159,7 +171,7 @@ def test_a_run_with_sleeping_devices_reads_as_it_did(stored, release):
     birdhouse("report", folder)
 
 
-@pytest.mark.parametrize("release", ["bbeac72e", "dbc936d1", "3a1bec65", "31dee8a8", "e00c6254"])
+@pytest.mark.parametrize("release", ["bbeac72e", "dbc936d1", "3a1bec65", "31dee8a8", "e00c6254", "2460824e"])
 def test_a_tuned_comparison_keeps_its_settings_and_runs(stored, release):
     folder = stored(f"{release}/tuning")
     comparison = api.load(folder)

@@ -22,6 +22,7 @@ pytestmark = pytest.mark.integration
         "3a1bec65",
         "31dee8a8",
         "e00c6254",
+        "2460824e",
     ]
 )
 def release(request):
