@@ -348,9 +348,13 @@ class DeviceProblem(msgspec.Struct, frozen=True):
     """Its beginning as one line of text, without credentials."""
     is_routine: bool = False
     """Whether a working device may send such a message. It then counts only while no readings come."""
+    is_repeated: bool = False
+    """Whether an earlier message of its kind was bad too, with no valid reading in between."""
+    reading_id: str = ""
+    """The id of a stored reading that an alert cannot judge. Empty for other problems."""
 
 
-StateName = Literal["working", "silent", "no-value", "refused"]
+StateName = Literal["working", "imported", "silent", "no-value", "refused"]
 
 
 class DeviceState(msgspec.Struct, frozen=True):
