@@ -1,7 +1,7 @@
-"""The `@webhooks` binding: makes one HTTP request for each `Post`.
+"""The `@webhooks` binding: makes one attempt to deliver each `Post`.
 
 Any part of a URL may be a secret, and the read role sees a destination's errors. So an error never quotes the
-response or an exception's message. `http.client` follows no redirects and uses no proxy.
+response or an exception's message. `http.client` uses no proxy.
 """
 
 from __future__ import annotations
@@ -17,12 +17,12 @@ from functools import partial
 from http import HTTPStatus
 from http.client import HTTPConnection, HTTPException, HTTPSConnection
 from threading import Thread
-from urllib.parse import parse_qs, unquote_to_bytes, urlsplit, urlunsplit
+from urllib.parse import parse_qs, unquote_to_bytes, urljoin, urlsplit, urlunsplit
 
 from gateway.delivery.destinations.final_response import FinalResponse
 from gateway.delivery.destinations.webhook import ENDPOINT, Failure, Post, Posted
 from gateway.delivery.destinations.webhook_messages import NTFY_HEADERS
-from gateway.delivery.routing.targets import Webhook
+from gateway.delivery.routing.targets import Webhook, is_http_url
 from underlay.messages import Message
 from underlay.node import Node
 from underlay.plan import BindingHost, BindingPlan
@@ -30,6 +30,9 @@ from underlay.plan import BindingHost, BindingPlan
 TIMEOUT_S = 10.0
 _BAD_MESSAGE = (400, 413, 422)
 """Statuses that reject a message for good. Others are retried: the owner may fix the URL or the server."""
+_REPEAT_ELSEWHERE = (HTTPStatus.TEMPORARY_REDIRECT, HTTPStatus.PERMANENT_REDIRECT)
+"""The redirects that ask for the same method and body (RFC 9110, 15.4.8 and 15.4.9)."""
+REDIRECTS_MAX = 5
 RETRY_AFTER_S_MAX = 60.0
 """Asking too early costs one more refusal, but waiting too long delays alerts.
 
@@ -73,14 +76,23 @@ def webhooks_binding(webhooks: Mapping[str, Webhook]) -> BindingPlan:
 
 
 def post(url: str, message: Post) -> Posted:
-    """Make one attempt. Blocks."""
+    """Make one attempt, and follow 307 and 308 within the URL's host. Blocks."""
     failure: Failure = "unreachable"
+    headers = _headers_for(url)
     try:
-        with closing(_connection_to(url)) as connection:
-            _send(connection, url, message.body)
-            failure = "error"
-            with connection.getresponse() as response:
-                status, retry_after = response.status, response.getheader("Retry-After", "")
+        for _ in range(1 + REDIRECTS_MAX):
+            with closing(_connection_to(url)) as connection:
+                parts = urlsplit(url)
+                path_and_query = urlunsplit(("", "", parts.path or "/", parts.query, ""))
+                connection.request("POST", path_and_query, message.body, headers)
+                failure = "error"
+                with connection.getresponse() as response:
+                    status, retry_after = response.status, response.getheader("Retry-After", "")
+                    location = response.getheader("Location", "")
+            target = redirect_target(url, location) if status in _REPEAT_ELSEWHERE else None
+            if target is None:
+                break
+            url = target
     except ssl.SSLError as error:
         # In TLS 1.3, a server's refusal of the handshake arrives only after the request is sent.
         return Posted(message.token, "again", f"TLS with the webhook failed: {error.reason}")
@@ -88,17 +100,30 @@ def post(url: str, message: Post) -> Posted:
         reason = getattr(error, "strerror", None) or type(error).__name__
         problem = "cannot reach the webhook" if failure == "unreachable" else "the webhook did not answer"
         return Posted(message.token, "again", f"{problem}: {reason}", failure=failure)
-    # 303 points to the result of a request that was handled (RFC 9110, 15.4.4).
-    if 200 <= status < 300 or status == HTTPStatus.SEE_OTHER:
+    if 200 <= status < 300:
         return Posted(message.token, "written")
     problem = f"the webhook answered with status {status}"
     if status in _BAD_MESSAGE:
         return Posted(message.token, "refused", problem)
     if 300 <= status < 400:
-        return Posted(message.token, "again", f"{problem}, a redirect", failure="redirect")
+        problem += ", a redirect that is not followed; set the final URL"
     retry_after_s = _delay_s(retry_after)
     is_limited = status == HTTPStatus.TOO_MANY_REQUESTS or retry_after_s is not None
     return Posted(message.token, "again", problem, is_limited, retry_after_s, failure="error")
+
+
+def redirect_target(url: str, location: str) -> str | None:
+    """Resolve a redirect's `Location`. None if it is invalid, leaves the host, or gives up TLS."""
+    try:
+        target = urljoin(url, location)
+    except ValueError:
+        return None
+    if not location or not is_http_url(target):
+        return None
+    old, new = urlsplit(url), urlsplit(target)
+    if new.hostname != old.hostname or (old.scheme, new.scheme) == ("https", "http"):
+        return None
+    return target
 
 
 def _delay_s(retry_after: str) -> float | None:
@@ -122,7 +147,7 @@ def _connection_to(url: str) -> HTTPConnection:
     return connection
 
 
-def _send(connection: HTTPConnection, url: str, body: bytes) -> None:
+def _headers_for(url: str) -> dict[str, str]:
     parts = urlsplit(url)
     headers = {"Content-Type": "application/json", "User-Agent": "birdhouse"}
     if _NTFY_TEMPLATE_PARAMETERS.isdisjoint(parse_qs(parts.query)):
@@ -130,5 +155,4 @@ def _send(connection: HTTPConnection, url: str, body: bytes) -> None:
     if parts.username is not None:
         credentials = unquote_to_bytes(f"{parts.username}:{parts.password or ''}")
         headers["Authorization"] = f"Basic {b64encode(credentials).decode()}"
-    path_and_query = urlunsplit(("", "", parts.path or "/", parts.query, ""))
-    connection.request("POST", path_and_query, body, headers)
+    return headers

@@ -109,7 +109,7 @@ def check_target(destination: Destination, key: str) -> None:
             _check_place(file, f"{key}.file")
         case Images(folder) | Columnar(folder):
             _check_place(folder, f"{key}.folder")
-        case Webhook(url) if not _is_http_url(url):
+        case Webhook(url) if not is_http_url(url):
             hint = "use a URL such as 'https://example.org/hook', in ASCII and without spaces"
             raise InputError("is not a valid http or https URL", key=f"{key}.url", hint=hint)
 
@@ -123,7 +123,8 @@ def place_of(destination: Destination) -> str | None:
             return None
 
 
-def _is_http_url(url: str) -> bool:
+def is_http_url(url: str) -> bool:
+    """Whether a request can be sent to this URL as it is."""
     if not re.fullmatch(r"https?://[!-~]+", url):
         return False
     try:

@@ -20,7 +20,7 @@ from gateway.cluster.config import parse
 from gateway.cluster.folder import ensure_local
 from gateway.delivery.destinations import final_response
 from gateway.delivery.destinations.webhook import Post
-from gateway.delivery.destinations.webhook_binding import post
+from gateway.delivery.destinations.webhook_binding import REDIRECTS_MAX, post, redirect_target
 from gateway.service.ports import chosen_ports
 from tests.gateway.service.served import served
 from tests.ports import free_port
@@ -48,20 +48,21 @@ CLUSTER = 'id = "x"\nstorage.replicas = 1\nhosts.pi.address = "127.0.0.1"\n'
 class Handler(BaseHTTPRequestHandler):
     def do_POST(self):
         body, status = json.loads(self.rfile.read(int(self.headers["Content-Length"]))), self.server.status
+        status, location = self.server.redirects.get(self.path.partition("?")[0], (status, "/other"))
         self.server.requests.append((self.path, self.headers["Authorization"]))
         if status == 200:
             self.server.texts.append(body["text"])
         with suppress(ConnectionError):  # The client has given up.
             for interim in self.server.interim:
                 self.wfile.write(b"HTTP/1.1 %d Wait\r\nRetry-After: 9\r\n\r\n" % interim)
-            self.wfile.write(f"HTTP/1.0 {status} {self.path}\r\nLocation: /other\r\n\r\n".encode())
+            self.wfile.write(f"HTTP/1.0 {status} {self.path}\r\nLocation: {location}\r\n\r\n".encode())
 
 
 @contextmanager
 def webhook(status, tls=None, interim=()):
     with HTTPServer(("127.0.0.1", 0), Handler) as server:
         server.status, server.requests, server.texts = status, [], []
-        server.interim = interim
+        server.interim, server.redirects = interim, {}
         scheme = "https" if tls else "http"
         server.url = f"{scheme}://me:SECRET@127.0.0.1:{server.server_port}/SECRET?key=SECRET"
         if tls:
@@ -96,10 +97,8 @@ def folder(tmp_path_factory):
     ("status", "outcome", "failure"),
     [
         (204, "written", None),
-        (303, "written", None),
-        *((status, "again", "redirect") for status in (301, 302, 307, 308)),
         (400, "refused", None),
-        *((status, "again", "error") for status in (404, 503, "junk")),
+        *((status, "again", "error") for status in (301, 302, 303, 404, 503, "junk")),
     ],
 )
 def test_the_final_status_decides_and_no_error_has_the_url(status, outcome, failure, interim):
@@ -109,6 +108,47 @@ def test_the_final_status_decides_and_no_error_has_the_url(status, outcome, fail
     assert (result.outcome, result.is_limited) == (outcome, False)
     assert outcome != "again" or result.failure == failure
     assert "SECRET" not in result.problem
+
+
+@pytest.mark.parametrize("status", [307, 308])
+def test_a_redirect_within_the_host_gets_the_same_message_and_credentials(status):
+    with webhook(404) as old, webhook(200) as new:
+        old.redirects = {
+            "/SECRET": (status, "moved"),
+            "/moved": (status, f"//127.0.0.1:{new.server_port}/a?b"),
+        }
+        result = post(old.url, Post(1, "phone", b'{"text": "hot"}'))
+    assert (result.outcome, new.texts) == ("written", ["hot"])
+    assert new.requests == [("/a?b", "Basic bWU6U0VDUkVU")]
+
+
+@pytest.mark.parametrize(
+    ("location", "requests"),
+    [("/SECRET", 1 + REDIRECTS_MAX), ("http://localhost:{port}/SECRET2", 1), ("", 1)],
+)
+def test_a_redirect_that_loops_or_leaves_the_host_is_an_error_answer(location, requests):
+    with webhook(200) as server:
+        server.redirects = {"/SECRET": (307, location.format(port=server.server_port))}
+        result = post(server.url, Post(1, "phone", b'{"text": "hot"}'))
+    assert (result.outcome, result.failure, len(server.requests)) == ("again", "error", requests)
+    assert "SECRET" not in result.problem
+
+
+@pytest.mark.parametrize(
+    ("url", "location", "target"),
+    [
+        ("http://a.test/hook", "hook/", "http://a.test/hook/"),
+        ("http://a.test/hook", "https://A.test/hook", "https://A.test/hook"),
+        ("https://a.test/hook", "http://a.test/hook", None),
+        ("https://a.test/hook", "//www.a.test/hook", None),
+        ("https://a.test/hook", "https://a.test@b.test/", None),
+        ("https://a.test/hook", "ftp://a.test/", None),
+        ("https://a.test/hook", "https://a.test:port/", None),
+        ("https://a.test/hook", "https://[a.test/", None),
+    ],
+)
+def test_where_a_redirect_leads(url, location, target):
+    assert redirect_target(url, location) == target
 
 
 @pytest.mark.parametrize("interim", [100, 102])
