@@ -53,6 +53,7 @@ from edge.mqtt.packets import MQTT, MQTT_5, PORT
 from edge.mqtt.paho_client import PahoClient
 from edge.mqtt.paho_flush import Flusher, reset_on_close
 from edge.mqtt.watchdog import Watchdog
+from underlay.hosting.internal_errors import log_if_it_fails
 from underlay.kernel import congestion
 from underlay.kernel.dilation import real_s
 from underlay.messages import Message
@@ -148,7 +149,7 @@ class Connection:
         self._keepalive_s = request.keepalive_s
         self._ping_lead_s = request.ping_lead_s
         self._watchdog = Watchdog.of(request, self._loop.time())
-        self._attempt = self._loop.create_task(self._connect(request))
+        self._attempt = log_if_it_fails(self._loop.create_task(self._connect(request)))
 
     def on_request(self, request: Message) -> None:
         if self._watchdog and self._connected and isinstance(request, Publish | Ping | Release | Flush):

@@ -21,6 +21,7 @@ from typing import cast
 
 import msgspec
 
+from underlay.hosting.internal_errors import log_if_it_fails
 from underlay.hosting.mutual_tls import MutualTls, OnRefused
 from underlay.hosting.streams import Hello, bound_socket, connect, framed
 from underlay.node import Address
@@ -61,7 +62,7 @@ class TlsDatagrams:
             if where is None:
                 return
             self._lanes[peer] = _Lane(self._hello)
-            self._tasks[peer] = self._loop.create_task(self._run(peer, where))
+            self._tasks[peer] = log_if_it_fails(self._loop.create_task(self._run(peer, where)))
         self._lanes[peer].send(data)
 
     def close(self) -> None:

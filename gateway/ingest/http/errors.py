@@ -16,6 +16,7 @@ from starlette.requests import ClientDisconnect
 from gateway.ingest.http.clients.node_client import NodeError, NodeUnavailable
 from gateway.ingest.http.clients.supervisor_client import NotRunning
 from gateway.storage.series import DamagedBlock
+from underlay.hosting.internal_errors import log_internal_error
 
 
 class Problem(Exception):
@@ -83,5 +84,7 @@ def add_error_handlers(app: FastAPI) -> None:
         return Response(status_code=400)  # never delivered; avoids a logged traceback
 
     @app.exception_handler(Exception)
-    async def bug(_: Request, error: Exception) -> Response:
+    async def bug(request: Request, error: Exception) -> Response:
+        # This is also called after a streamed response has begun. The query is left out: it may have a token.
+        log_internal_error(f"{request.method} {request.scope['path']!r}", error)
         return json_response({"problem": "internal error; see the gateway's log"}, 500)
