@@ -71,10 +71,12 @@ class QueryHandler:
         *,
         has_blocks: bool = False,
         is_silent: Callable[[str], bool] = lambda device: False,
+        is_imported: Callable[[str], bool] = lambda device: False,
         silent_after_s: float | None = None,
     ) -> None:
         self._recent_s = silent_after_s or RECENT_S
         self._is_silent = is_silent
+        self._is_imported = is_imported
         self._client = client
         self._store = StoreQueries(client, has_blocks=has_blocks)
         self._registry = registry

@@ -84,6 +84,11 @@ class SilenceWatch:
         device = self._owner_of(name)
         return self._has_mark(device, _SILENT) and device not in self._arrived
 
+    def is_watched(self, name: str) -> bool:
+        """Whether the device has sent a live reading. One at another gateway shows at the next check."""
+        device = self._owner_of(name)
+        return device in self._marks or device in self._arrived
+
     def on_start(self, ctx: Context, senders: Sequence[str]) -> None:
         """Load the saved state and start watching.
 
