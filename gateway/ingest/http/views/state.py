@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable, Sequence
 from typing import Any
 
 import msgspec
@@ -43,7 +44,13 @@ _LETTER_FIELDS = DashboardDeadLetter.__struct_fields__
 class Feed:
     """Caches the state document for all clients."""
 
-    def __init__(self, node: NodeClient, supervisor: SupervisorClient) -> None:
+    def __init__(
+        self,
+        node: NodeClient,
+        supervisor: SupervisorClient,
+        refused_senders: Callable[[], Sequence[object]] = tuple,
+    ) -> None:
+        self._refused_senders = refused_senders
         self._node = node
         self._supervisor = supervisor
         self._document: dict[str, Any] = {}
@@ -129,6 +136,7 @@ class Feed:
             "gateway_now": gateway_now,
             "pace": pace,
             "examples": self._supervisor.place.examples,
+            "refused_senders": self._refused_senders(),
             "comparison": comparison,
         }
 
