@@ -23,9 +23,10 @@ from tests.gateway.service.served import Served, served
 def sender(service: Served, protocol: str, picture: Path) -> list[str]:
     topic = f"birdhouse/{picture.stem}/photograph"
     if protocol == "http":
-        return ["curl", "-sSf", f"{service.url}/api/v1/topics/{topic}", "--data-binary", f"@{picture}"]
-    port = str(service.port("mqtt"))
-    return ["mosquitto_pub", "-h", "127.0.0.1", "-p", port, "-q", "1", "-t", topic, "-f", str(picture)]
+        curl = ["curl", "-sSf", "--oauth2-bearer", service.token("ingest")]
+        return [*curl, f"{service.url}/api/v1/topics/{topic}", "--data-binary", f"@{picture}"]
+    broker = ["-h", "127.0.0.1", "-p", str(service.port("mqtt")), *service.login("ingest")]
+    return ["mosquitto_pub", *broker, "-q", "1", "-t", topic, "-f", str(picture)]
 
 
 def slowest_reading_s(service: Served, device: str, cameras: list[subprocess.Popen[bytes]]) -> float:

@@ -229,7 +229,7 @@ def _reason(error: Exception) -> str:
 def _problem(response: HTTPResponse, body: bytes) -> str:
     try:
         document = msgspec.json.decode(body, type=dict[str, Any])
-        hint = " (see --token-file)" if response.status == HTTPStatus.UNAUTHORIZED else ""
+        hint = " (see --dir and --token-file)" if response.status == HTTPStatus.UNAUTHORIZED else ""
         return f"{document['problem']}{hint}"
     except (msgspec.DecodeError, KeyError):
         return f"the gateway answered {response.status} {response.reason}"

@@ -226,6 +226,7 @@ class Gateway(Node):
             peers=self._config.peers,
             has_blocks=self._config.takes_imports,
             is_silent=lambda device: self._silence is not None and self._silence.is_silent(device),
+            is_imported=lambda device: self._silence is not None and not self._silence.is_watched(device),
             silent_after_s=self._config.silent_after_s,
         )
         self._silence: SilenceWatch | None = None

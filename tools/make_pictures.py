@@ -85,10 +85,9 @@ def gallery(shot: Path) -> None:
         payload = b64encode(file.read_bytes()).decode()
         batch.append(document(number, "feeder", kind="photograph", t_event=taken_s, payload=payload))
     with served(shot.parent / "garden", "--replicas", "1") as service:
-        token = (service.folder / "tokens" / "admin.token").read_text().strip()
-        with httpx.Client(base_url=service.url, headers={"Authorization": f"Bearer {token}"}) as http:
+        with httpx.Client(base_url=service.url, headers=service.bearer()) as http:
             until(lambda: http.post("/api/v1/observations", json=batch).is_success)
-        with _window(service.url, shot, 1200, 590) as browser:
+        with _window(service.link("read"), shot, 1200, 590) as browser:
             browser.call("Emulation.setTimezoneOverride", timezoneId="UTC")
             browser.wait(LIVE)
             browser.value("location.hash = 'device=feeder'")

@@ -68,7 +68,7 @@ TokenOption = Annotated[
     typer.Option(
         "--token",
         envvar="BIRDHOUSE_TOKEN",
-        help="Access token for HTTP and Redis; the network's owner needs none. Prefer --token-file.",
+        help="Access token for HTTP and Redis; a live network's owner needs none. Prefer --token-file.",
         rich_help_panel=CONNECTION,
     ),
 ]

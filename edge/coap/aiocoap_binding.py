@@ -22,7 +22,7 @@ import msgspec
 from aiocoap.error import MessageError, NetworkError
 from aiocoap.numbers.constants import TransportTuning
 
-from edge.coap.access import CoapAccess, without_token
+from edge.coap.access import CoapAccess, Denial, without_token
 from edge.coap.aiocoap_interface import Interface, Request, disable_deduplication
 from edge.coap.aiocoap_observer import Observer
 from edge.coap.aiocoap_window import Windows
@@ -114,7 +114,7 @@ class AiocoapBinding:
     async def start(self, host: BindingHost) -> None:
         self._host = host
         ip = self._access.ip if self._access else host.ip
-        address = self._address = (ip, self._port)
+        address = (ip, self._port)
         self._loop = asyncio.get_running_loop()
         logging.getLogger("coap").setLevel(logging.ERROR)  # lost peers are normal in experiments
         self._context = aiocoap.Context(loop=self._loop)
@@ -224,8 +224,9 @@ class AiocoapBinding:
         """Answer a request directly, or pass it to a node."""
         request = pipe.request
         principal = self._authenticate(request)
-        if isinstance(principal, int):
-            pipe.add_response(aiocoap.Message(code=aiocoap.Code(principal)), is_last=True)
+        if isinstance(principal, Denial):
+            denial = aiocoap.Message(code=aiocoap.Code(principal.code), payload=principal.text.encode())
+            pipe.add_response(denial, is_last=True)
             return
         refusal = self._refusal(request)
         if refusal is not None:
@@ -240,14 +241,15 @@ class AiocoapBinding:
         else:
             pipe.add_response(asked, is_last=True)
 
-    def _authenticate(self, request: Any) -> Principal | int | None:
+    def _authenticate(self, request: Any) -> Principal | Denial | None:
         """Authenticate a request, and remove the access token from its query.
 
-        Returns the client, an error response code, or None if the port has no access control.
+        Returns the client, a denial, or None if the port has no access control.
         """
         if self._access is None:
             return None
-        principal = self._access.authenticate(request.opt.uri_query, request.remote.address, self._address)
+        ip, _port = request.remote.address
+        principal = self._access.authenticate(request.opt.uri_query, ip, request.opt.uri_path)
         request.opt.uri_query = without_token(request.opt.uri_query)
         return principal
 

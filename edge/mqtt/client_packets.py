@@ -30,9 +30,11 @@ PACKET_TOO_LARGE = 0x95
 _SUBSCRIPTION_ID = b"\x0b"
 _SESSION_EXPIRY = 0x11
 _ASSIGNED_CLIENT_ID = b"\x12"
+_REASON_STRING = b"\x1f"
 _USER_PROPERTY = 0x26
-_CONNECT_PROPERTY_BYTES = {0x17: 1, 0x19: 1, 0x21: 2, 0x22: 2, 0x27: 4}
-"""The sizes of the other numbers among a CONNECT's properties. The rest are strings."""
+_PACKET_SIZE_MAX = 0x27
+_CONNECT_PROPERTY_BYTES = {_SESSION_EXPIRY: 4, 0x17: 1, 0x19: 1, 0x21: 2, 0x22: 2, _PACKET_SIZE_MAX: 4}
+"""The sizes of the numbers among a CONNECT's properties. The rest are strings."""
 
 # Flags of a CONNECT.
 _CLEAN = 0x02
@@ -58,10 +60,13 @@ class Refusal(NamedTuple):
     return_code: int
     reason_code: int
 
-    def encode(self, version: int) -> bytes:
-        # A CONNACK has flags and a code. MQTT 5 adds the length of its properties.
-        body = (0, self.reason_code, 0) if version == MQTT_5 else (0, self.return_code)
-        return packet(CONNACK << 4, bytes(body))
+    def encode(self, version: int, reason: str = "") -> bytes:
+        """Only MQTT 5 can carry the `reason`."""
+        # A CONNACK has flags and a code. MQTT 5 adds properties.
+        if version != MQTT_5:
+            return packet(CONNACK << 4, bytes((0, self.return_code)))
+        properties = _REASON_STRING + string(reason.encode()) if reason else b""
+        return packet(CONNACK << 4, bytes((0, self.reason_code)) + _length(len(properties)) + properties)
 
 
 UNAVAILABLE = Refusal(return_code=3, reason_code=0x88)
@@ -114,19 +119,30 @@ class Login:
         """How long the broker keeps the session after the connection has ended."""
         if self.version != MQTT_5:
             return 0.0 if self.flags & _CLEAN else inf
+        return self._number(_SESSION_EXPIRY) or 0.0
+
+    def refuse(self, refusal: Refusal, reason: str) -> bytes:
+        """Return the CONNACK. The reason is left out if the client takes no packet that large."""
+        connack = refusal.encode(self.version, reason)
+        if self.version == MQTT_5 and len(connack) > (self._number(_PACKET_SIZE_MAX) or inf):
+            return refusal.encode(self.version)
+        return connack
+
+    def _number(self, wanted: int) -> int | None:
+        """The value of a numeric property of MQTT 5, if the client has sent it."""
         fields = _Fields(self.settings[2:])
         end = fields.length() + fields.at
         while fields.at < end:
             (identifier,) = fields.take(1)
-            if identifier == _SESSION_EXPIRY:
-                return int.from_bytes(fields.take(4))
             if identifier in _CONNECT_PROPERTY_BYTES:
-                fields.take(_CONNECT_PROPERTY_BYTES[identifier])
+                value = fields.take(_CONNECT_PROPERTY_BYTES[identifier])
+                if identifier == wanted:
+                    return int.from_bytes(value)
             else:
                 fields.string()
                 if identifier == _USER_PROPERTY:  # It has a name and a value.
                     fields.string()
-        return 0.0
+        return None
 
     @property
     def is_bridge(self) -> bool:

@@ -11,9 +11,10 @@ const SILENCE_MS_MAX = 12000; // a request or stream that is silent this long is
 let token = sessionStorage.getItem("birdhouse-token") ?? "";
 let endPause = () => {};
 
-// `up` prints an address with the token where it cannot recognise its owner. Keep it out of the history.
+// `serve` and `up` print a link with a token in its fragment. Keep it out of the address bar.
 function takeTokenFromAddress() {
-  const given = new URLSearchParams(location.hash.slice(1)).get("token");
+  const fragment = location.hash.slice(1).replaceAll("+", "%2B"); // a plus in a token is not a space
+  const given = new URLSearchParams(fragment).get("token");
   if (!given) return;
   useToken(given);
   history.replaceState(null, "", location.pathname);
@@ -35,6 +36,8 @@ export async function ask(address, options = {}) {
   if (/[^ -~]/.test(token)) throw new Denied("the token is wrong"); // fetch could not send it
   if (token) headers.Authorization = `Bearer ${token}`;
   const answer = await fetch(address, { ...options, headers, cache: "no-store" });
+  // A reload then starts without it, so that the owner of a live network on this port is let in.
+  if (answer.status === 401 && headers.Authorization === `Bearer ${token}`) sessionStorage.removeItem("birdhouse-token");
   if (answer.status === 401 || answer.status === 403) throw new Denied(await why(answer));
   if (!answer.ok) throw new Error(await why(answer));
   return answer;

@@ -15,6 +15,7 @@ import { setLabels } from "./names.js";
 import { Pace } from "./pace.js";
 import { Panel } from "./panel.js";
 import { ArrivalRate } from "./rate.js";
+import { RefusedSenders } from "./refused-senders.js";
 import { Tables } from "./tables.js";
 import { Tiles } from "./tiles.js";
 import { askForToken } from "./token.js";
@@ -26,7 +27,7 @@ const map = new NetworkMap(byId("map"), choose);
 const shared = [new Tiles(), new Trouble(), new DevicePage(), new DeadLetters(), new Tables(), new Jobs()];
 const views = {
   emulated: [{ show: head }, new Pace(), new Comparison(), map, panel, ...shared, new Elections(), log],
-  service: [new Health(), ...shared],
+  service: [new Health(), new RefusedSenders(), ...shared],
 };
 let last = null;
 

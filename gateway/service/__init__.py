@@ -6,7 +6,7 @@ One machine:
 
 - Which nodes run on it? `plan`, from `gateway.cluster` and its `options`. Where do they listen? `ports`.
 - Which changed files take effect? `reloading`. When is it ready? `readiness`.
-- What does it print and report? `announcement`, `log_relay` and `reporting`.
+- What does it print and report? `announcement`, `examples`, `log_relay` and `reporting`.
 
 Administration:
 

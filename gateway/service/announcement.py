@@ -4,19 +4,20 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from shlex import quote
+from urllib.parse import quote_plus
 
 from gateway.cluster.folder import Machine
+from gateway.service.examples import TOPIC, curl_command, quoted_token_file
 from gateway.service.options import Options
 from kv.service.status import StoreStatus
-from underlay.kernel.system import LINUX
-from underlay.security.credentials import Role, token_file
+from underlay.security.credentials import Role
 from underlay.support.install_hints import system_package_hint
 
 _LABELS = {"http": "dashboard, HTTP", "mqtt": "MQTT", "coap": "CoAP", "redis": "Redis"}
 
 
 def announcement(machine: Machine, options: Options, urls: Mapping[str, str]) -> str:
-    """The folder, the URLs, and a command that sends a reading."""
+    """The folder, the URLs, how to log in, and a command that sends a reading."""
     shown = dict(urls)
     if "http" in urls and "mqtt" not in urls:
         if options.broker is None:
@@ -32,10 +33,12 @@ def announcement(machine: Machine, options: Options, urls: Mapping[str, str]) ->
         lines.append(f"  {'readings':<17}packed")
     if machine.cluster.retention.enabled:
         lines.append(f"  {'limits':<17}{machine.cluster.retention.in_words()}")
-    if "http" in urls and not machine.cluster.ingest.shared_token:
-        lines += ["  add a device:", f"    birdhouse device add NAME --dir {quote(str(machine.folder))}"]
-    elif "http" in urls:
-        lines += ["  send a reading:", f"    {_example(machine, urls['http'])}"]
+    if "http" in urls:
+        lines += _login(machine, options, urls["http"])
+        if machine.cluster.ingest.shared_token:
+            lines += ["  send a reading:", f"    {curl_command(machine, urls['http'], TOPIC, '-d', '21.5')}"]
+        else:
+            lines += ["  add a device:", f"    birdhouse device add NAME --dir {quote(str(machine.folder))}"]
     return "\n".join(lines)
 
 
@@ -53,13 +56,15 @@ def waiting_for(now: StoreStatus) -> str:
     return "some slots are not served; see `birdhouse kv status`"
 
 
-def _example(machine: Machine, url: str) -> str:
-    command = f"curl {url}/api/v1/topics/birdhouse/garden/temperature -d 21.5"
-    secure = url.startswith("https:")
-    if secure:
-        command += f" --cacert {quote(str(machine.identity.ca))}"
-    if not secure and LINUX:  # Only on Linux can the service recognise its owner without a token.
-        return command
-    # The pipe keeps the token out of the process list.
-    token = quote(str(token_file(machine.tokens, Role.INGEST)))
-    return f"sed 's/^/Authorization: Bearer /' {token} | {command} -H @-"
+def _login(machine: Machine, options: Options, url: str) -> list[str]:
+    """The link that logs a browser in, or a command that prints it.
+
+    The token is in the fragment, which a browser sends to no server or proxy. It is the read token, because
+    links stay in a terminal's scrollback and a browser's history.
+    """
+    link = f"{url}/dashboard/#token="
+    token = machine.credentials.tokens.get(Role.READ)
+    if options.show_token and token:
+        return ["  open the dashboard:", f"    {link}{quote_plus(token)}"]
+    command = f'echo "{link}$(cat {quoted_token_file(machine, Role.READ)})"'
+    return ["  print the link that opens the dashboard:", f"    {command}"]

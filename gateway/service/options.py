@@ -20,3 +20,5 @@ class Options(msgspec.Struct, frozen=True):
     """Whether CoAP listens on the host's address, without authentication."""
     certificate: tuple[Path, Path] | None = None
     """The user's certificate and key, for clients that connect by a DNS name."""
+    show_token: bool = False
+    """Whether the printed link to the dashboard contains the read token."""

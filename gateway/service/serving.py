@@ -44,6 +44,7 @@ def serve(
     open_coap: bool = False,
     tls_cert: str | Path | None = None,
     tls_key: str | Path | None = None,
+    show_token: bool = False,
     say: Callable[[str], None] = print,
     ready: Callable[[dict[str, str]], object] | None = None,
 ) -> None:
@@ -62,6 +63,7 @@ def serve(
         mqtt_password_file, mqtt_ca, mqtt_cert, mqtt_key: files for connecting to that broker.
         open_coap: accept CoAP from everybody on the host's address.
         tls_cert, tls_key: your own certificate, for clients that connect by a DNS name.
+        show_token: put the read token into the dashboard's link. Leave it off if `say` writes to a log.
         say: receives progress messages.
         ready: called once with the URLs by protocol, when readings can be stored. Supervision pauses until it
             returns. It may raise KeyboardInterrupt to stop the service.
@@ -79,6 +81,7 @@ def serve(
         local_broker=not mqtt and bool(find_mosquitto()),
         open_coap=open_coap,
         certificate=_certificate(tls_cert, tls_key),
+        show_token=show_token,
     )
     folder = Path(folder).absolute()
     stated_ports = chosen_ports(port, ports or {})

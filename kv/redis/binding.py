@@ -40,6 +40,7 @@ ROUTER = "redis"
 _UNKNOWN_ADDRESS = "?"
 _BACKLOG = 512
 _NEEDS_TLS = resp.error("ERR this port needs TLS")
+_TOKEN_HINT = " The password is in tokens/read.token or tokens/admin.token of the service's folder."
 
 READ_BYTES = 64 * 1024
 """Size of one socket read."""
@@ -62,7 +63,7 @@ class Listener(msgspec.Struct, frozen=True):
     password: bytes | None = None
     """The password that guests (`GUEST_IP`) must send. If empty, every AUTH fails; None admits everyone."""
     access: Access | None = None
-    """TLS, roles and the owner rule, instead of `password`."""
+    """TLS and roles, instead of `password`."""
     bound: socket.socket | None = None
     """A listening socket to use instead of `ip` and `port`. All but its owner must send `password`."""
 
@@ -193,8 +194,9 @@ class RedisBinding:
         else:
             trusted = not connection.is_stranger
         credentials = access.credentials if access else None
+        hint = _TOKEN_HINT if access and not access.admits_owner else ""
         opened = Opened(
-            self._opened, peer, here, advertised, self.bounds.idle_s, password, trusted, credentials
+            self._opened, peer, here, advertised, self.bounds.idle_s, password, trusted, credentials, hint
         )
         self._host.deliver(ROUTER, opened)
         return self._opened

@@ -21,6 +21,7 @@ class Client:
         self.idle_s = opened.idle_s
         self._password = opened.password
         self._credentials = opened.credentials
+        self.token_hint = opened.token_hint
         self.is_open = opened.password is None and opened.credentials is None
         """The port has no access control."""
         self.is_stranger = opened.credentials is not None and not opened.trusted

@@ -151,7 +151,7 @@ def auth(_host: Host, client: Client, command: Command) -> Any:
     user = command[1] if len(command) == 3 else b"default"
     password = command[-1]
     if not client.authenticate(user, password):
-        raise Refused("WRONGPASS invalid username-password pair or user is disabled.")
+        raise Refused(f"WRONGPASS invalid username-password pair or user is disabled.{client.token_hint}")
     return "OK"
 
 
@@ -173,7 +173,7 @@ def hello(host: Host, client: Client, command: Command) -> Any:
         else:
             raise Refused(f"ERR Syntax error in HELLO option '{_shown(option)}'")
     if client.role is None:
-        raise Refused(denial(None, command[0]))
+        raise Refused(denial(None, command[0], client.token_hint))
     client.version = version
     if name is not None:
         client.name = name

@@ -35,6 +35,8 @@ class Opened(Message, frozen=True, array_like=True, tag=100):
     """Whether the client is served without AUTH."""
     credentials: Credentials | None = None
     """The tokens that AUTH accepts instead of `password`."""
+    token_hint: str = ""
+    """Ends the errors NOAUTH and WRONGPASS."""
 
 
 class Closed(Message, frozen=True, array_like=True, tag=101):

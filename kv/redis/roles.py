@@ -26,8 +26,8 @@ def roles_for(name: bytes, info: CommandInfo) -> tuple[Role | None, ...]:
     return (Role.ADMIN,)
 
 
-def denial(role: Role | None, name: bytes) -> str:
+def denial(role: Role | None, name: bytes, token_hint: str = "") -> str:
     """The error for a command that the role may not send."""
     if role is None:
-        return "NOAUTH Authentication required."
+        return f"NOAUTH Authentication required.{token_hint}"
     return f"NOPERM the {role} token has no permissions to run the '{name.decode().lower()}' command"

@@ -246,7 +246,7 @@ class Router(Node):
             if route is None:
                 raise Refused(unknown_command(command))
             if batch.client.role not in route.roles:
-                raise Refused(denial(batch.client.role, route.name))
+                raise Refused(denial(batch.client.role, route.name, batch.client.token_hint))
             if not route.info.accepts(len(command)):
                 if route.name == b"EXEC":
                     batch.client.transaction = PendingTransaction()

@@ -1,6 +1,6 @@
 """Who may use a store of `birdhouse kv serve`: its owner, and the holders of the tokens in its folder.
 
-`underlay.security` has the rule, which is that of `birdhouse serve`. This module keeps the files.
+`underlay.security` has the rule. This module keeps the files.
 """
 
 from __future__ import annotations

@@ -108,9 +108,8 @@ class Service(msgspec.Struct, frozen=True):
         for host, nodes in self.tier.nodes().items():
             replicas = [self._hosted(node, folder, host) for node in nodes]
             ip, port = advertised[host]
-            binding = redis_port(
-                _NAMES, [Listener(ip, port, advertised=advertised, access=Access(credentials))]
-            )
+            access = Access(credentials, admits_owner=True)
+            binding = redis_port(_NAMES, [Listener(ip, port, advertised=advertised, access=access)])
             devices[host] = DevicePlan(nodes=(router, *replicas), bindings=(binding,))
         groups = [f"g{number}" for number in range(1, GROUPS_MAX + 1)]
         return Site(

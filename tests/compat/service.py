@@ -5,7 +5,9 @@ The services run in a network namespace, so that the folders are served with the
 
 import json
 import shutil
+import tempfile
 import tomllib
+from pathlib import Path
 
 import tomli_w
 
@@ -41,6 +43,14 @@ class Owner(Terminal):
             self.start(f"{program} serve {options}")
         for address in addresses:
             self.output(f"curl -sf http://{address}:8080/readyz")
+        self._log_in()
+
+    def _log_in(self):
+        """Let curl and redis-cli send the admin token. A command's own `Authorization` header wins."""
+        token = (self.folder / "birdhouse-data/tokens/admin.token").read_text().strip()
+        home = self.enter_context(tempfile.TemporaryDirectory())
+        Path(home, ".curlrc").write_text(f"oauth2-bearer = {token}\n")
+        self._environment |= {"CURL_HOME": home, "REDISCLI_AUTH": token}
 
     def redis_keys(self):
         """The keys of the observations, as a Redis client finds them."""
@@ -89,7 +99,7 @@ def record_cluster(folder):
         owner.output(f"curl -sf {API}/topics/birdhouse/nest/photograph --data-binary @bird.jpg")
         owner.output(
             "mosquitto_pub -p 8883 -h 127.0.0.1 --cafile birdhouse-data/ca.pem "
-            "-q 1 -t birdhouse/nest/level -m 42.5"
+            "-u nest -P $(cat birdhouse-data/tokens/ingest.token) -q 1 -t birdhouse/nest/level -m 42.5"
         )
         (folder / "answers.json").write_text(json.dumps(owner.answers()))
         owner.output("birdhouse kv backup store.backup --dir birdhouse-data")

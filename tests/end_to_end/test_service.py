@@ -46,7 +46,14 @@ def test_acknowledged_data_survives_a_crash_and_a_job_reads_it_as_from_the_file(
 def test_a_reading_sent_by_mqtt_is_read_by_http(tmp_path):
     with served(tmp_path / "data") as service:
         tls = {"ca_certs": str(service.folder / "ca.pem")}
+        auth = {"username": "pond", "password": service.token("ingest")}
         publish.single(
-            "birdhouse/pond/level", "3", qos=1, hostname="127.0.0.1", port=service.port("mqtt"), tls=tls
+            "birdhouse/pond/level",
+            "3",
+            qos=1,
+            hostname="127.0.0.1",
+            port=service.port("mqtt"),
+            tls=tls,
+            auth=auth,
         )
         assert until(lambda: stored(service, "pond/level"), 0.1) == [3]

@@ -10,7 +10,7 @@ from typing import Any
 from urllib.parse import quote
 
 import birdhouse
-from tests.gateway.service.mqtt_clients import publish
+from tests.gateway.service.mqtt_clients import publish_to
 from tests.gateway.service.served import Served
 from tests.matrix.files import exports, write_exports
 from tests.matrix.model import as_stored
@@ -83,9 +83,7 @@ def sent_by_http(table: Table, servers: Servers, random: Random) -> Data:
 
 def sent_by_mqtt(table: Table, servers: Servers, random: Random) -> Data:
     for topic, messages in _messages(table, random).items():
-        publish(
-            servers.service.port("mqtt"), topic, "-l", lines="\n".join(messages) + "\n"
-        ).check_returncode()
+        publish_to(servers.service, topic, "-l", lines="\n".join(messages) + "\n").check_returncode()
         servers.halfway()
     return Data(service=lambda: servers.service, has_headings=False)
 

@@ -1,4 +1,4 @@
-"""Accepts a service's clients: starts TLS, identifies the owner, and bounds unauthenticated connections.
+"""Accepts a service's clients: starts TLS, and bounds unauthenticated connections.
 
 A port with a certificate speaks TLS to everybody, and also plain text to clients on loopback. The first byte
 tells which. So `curl http://127.0.0.1` needs no certificate, and a local client can still verify the server.
@@ -36,14 +36,11 @@ _HINTS = {
 class Caller:
     """The client of one connection."""
 
-    def __init__(self, ip: str, is_owner: bool) -> None:
+    def __init__(self, ip: str) -> None:
         self.ip = ip
-        self.is_owner = is_owner
         self.is_exposed = False
         """Whether it sends plain text beyond loopback. This is set before its protocol is created."""
         self.released = asyncio.Event()
-        if is_owner:
-            self.release()
 
     @property
     def is_stranger(self) -> bool:
@@ -102,7 +99,9 @@ class SecureListener:
                 continue
             self._make_room()
             ip, *_ = peer
-            caller = Caller(ip, is_owner=from_owner(peer, connection.getsockname()))
+            caller = Caller(ip)
+            if self._access.admits_owner and from_owner(peer, connection.getsockname()):
+                caller.release()
             self._arriving[caller] = self._loop.create_task(self._serve(connection, caller))
 
     def _make_room(self) -> None:
@@ -119,7 +118,7 @@ class SecureListener:
 
     async def _serve(self, connection: socket.socket, caller: Caller) -> None:
         transport = None
-        timeout_s = None if caller.is_owner else self._access.stranger_s
+        timeout_s = self._access.stranger_s if caller.is_stranger else None
         try:
             with suppress(OSError):  # includes timeouts and failed handshakes
                 async with asyncio.timeout(timeout_s):

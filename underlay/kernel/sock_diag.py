@@ -29,8 +29,7 @@ _ID = struct.Struct("!HH16s16sIq")  # inet_diag_sockid: two ports, two addresses
 _ANY_INTERFACE = 0
 _ANY_COOKIE = -1
 _STATE_UID_INODE = struct.Struct("=xB62xII")
-_CONNECTED, _LISTEN = 1, 10
-_EPHEMERAL_MIN = 32_768
+_LISTEN = 10
 
 
 class _Socket(NamedTuple):
@@ -63,23 +62,12 @@ class LocalUsers:
         return accepted_uid
 
     def bound_uid(self, client: tuple[str, int], server: tuple[str, int]) -> int | None:
-        """Like `sender_uid`, on any port. Use it only for ports that are known not to be shared."""
-        answer = self._find(socket.IPPROTO_UDP, server, client)
-        return answer.uid if answer else None
-
-    def sender_uid(self, client: tuple[str, int], server: tuple[str, int]) -> int | None:
         """Return the user whose UDP socket would receive the reply to a datagram, or None.
 
-        An unconnected socket counts only on an ephemeral port. Daemons share their well-known ports
-        (SO_REUSEADDR), so anybody could have sent from those.
+        Use it only for ports that are known not to be shared (SO_REUSEADDR).
         """
         answer = self._find(socket.IPPROTO_UDP, server, client)  # The kernel swaps the two for UDP.
-        if answer is None:
-            return None
-        client_port = client[1]
-        if answer.state == _CONNECTED or client_port >= _EPHEMERAL_MIN:
-            return answer.uid
-        return None
+        return answer.uid if answer else None
 
     def _find(self, protocol: int, source: tuple[str, int], target: tuple[str, int]) -> _Socket | None:
         source_ip, source_port = source[:2]  # An IPv6 address has two more fields.

@@ -26,6 +26,8 @@ class Access(msgspec.Struct, frozen=True):
     """The time allowed to authenticate, including the TLS handshake."""
     plain_text: bool = False
     """Whether clients beyond loopback may omit TLS. The protocol must then check `Caller.is_exposed`."""
+    admits_owner: bool = False
+    """Whether the owner needs no token, as under `kv serve` (`underlay.security.owner`)."""
 
     def server_context(self) -> ssl.SSLContext | None:
         if self.identity is None:

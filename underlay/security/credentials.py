@@ -18,6 +18,7 @@ from enum import StrEnum
 from pathlib import Path
 
 from underlay.errors import InputError
+from underlay.security.refused_senders import RefusedSenders
 from underlay.support.files import replacing
 
 TOKEN_PREFIX = "birdhouse_"
@@ -98,10 +99,11 @@ class DeviceTokens:
 
 @dataclass(frozen=True)
 class Credentials:
-    """One token for each role, and the devices' tokens."""
+    """One token for each role, the devices' tokens, and the senders that had none of them."""
 
     tokens: Mapping[Role, str] = field(repr=False)
     devices: DeviceTokens = field(default_factory=DeviceTokens, repr=False, compare=False)
+    refused: RefusedSenders = field(default_factory=RefusedSenders, repr=False, compare=False)
 
     @classmethod
     def generate(cls) -> Credentials:
@@ -150,7 +152,15 @@ class Credentials:
 
     def without(self, role: Role) -> Credentials:
         other_tokens = {other: token for other, token in self.tokens.items() if other is not role}
-        return Credentials(other_tokens, self.devices)
+        return Credentials(other_tokens, self.devices, self.refused)
+
+    def where_to_find(self, role: Role) -> str:
+        """Tell a refused client which token it needs. Strangers read this, so it has no absolute path."""
+        in_folder = f"the token in tokens/{role}.token of the service's folder"
+        if role is not Role.INGEST:
+            return in_folder
+        of_device = "a token from `birdhouse device add`"
+        return f"{in_folder}, or {of_device}" if role in self.tokens else of_device
 
     def authenticate(self, token: bytes, *, devices_only: bool = False) -> Principal | None:
         """Return the client that a token proves, if any. Set `devices_only` if it came in plain text."""

@@ -1,4 +1,7 @@
-"""The owner rule: on loopback, the user who runs a service needs no token, and neither does root.
+"""The owner rule: on loopback, the user who runs `up` or `kv serve` needs no token, and neither does root.
+
+`birdhouse serve` has no such rule. It is often behind a proxy or a tunnel, which connects as the owner on
+behalf of anybody.
 
 Only Linux can name the user behind a socket. Elsewhere nobody is the owner, and every client needs a token.
 """
@@ -28,12 +31,10 @@ def is_loopback(host: str) -> bool:
         return False
 
 
-def from_owner(client: Endpoint, server: Endpoint, *, datagram: bool = False) -> bool:
-    """Whether the owner made this TCP connection, or sent this datagram, over IPv4 loopback."""
+def from_owner(client: Endpoint, server: Endpoint) -> bool:
+    """Whether the owner made this TCP connection over IPv4 loopback."""
     if not is_loopback(client[0]):
         return False
-    if datagram:
-        return is_owner(find_user(lambda users: users.sender_uid(client, server)))
     return is_owner(find_user(lambda users: users.uid(client, server)))
 
 

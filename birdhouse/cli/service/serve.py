@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+import sys
 from contextlib import suppress
 from pathlib import Path
 from typing import Annotated, Any
@@ -105,6 +106,7 @@ def serve(
             open_coap=open_coap,
             tls_cert=tls_cert,
             tls_key=tls_key,
+            show_token=sys.stderr.isatty(),  # Others may read a log file or the journal.
             say=_say,
             ready=_print_json if as_json else None,
         )

@@ -25,6 +25,7 @@ from gateway.rules import NO_MATCH
 from underlay.diagnostics import Diagnostic
 from underlay.faults import AnyFault
 from underlay.faults.live import Pace
+from underlay.security.refused_senders import RefusedSender
 
 
 class Error(msgspec.Struct):
@@ -399,6 +400,8 @@ class DashboardState(msgspec.Struct):
     """Only with `up --compare`."""
     examples: dict[str, str] = {}
     """Only in a service: shell commands that send a first reading from its machine."""
+    refused_senders: list[RefusedSender] = []
+    """Only in a service: the senders that this gateway has refused for their token."""
 
 
 class JobList(msgspec.Struct):

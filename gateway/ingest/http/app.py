@@ -67,7 +67,7 @@ def make_app(
     app = FastAPI(
         title="Birdhouse gateway", version="1", docs_url=None, redoc_url=None, openapi_url="/openapi.json"
     )
-    feed = Feed(desk, running)
+    feed = Feed(desk, running, credentials.refused.recent if credentials else tuple)
     bodies = BodyReader(uploads)
     add_auth(app, token, trusted, credentials)
     app.add_middleware(HeadAsGet)

@@ -1,13 +1,13 @@
-"""Access control: a request needs a bearer token for its route's role, unless it comes from the owner.
+"""Access control: a request needs a bearer token for its route's role.
 
-A service's listener identifies the owner. In an emulated network, the owner's requests come from the
-gateway's own device and those of other local users from `GUEST_IP`; its one token is the administrator's.
+A service makes no exception for its owner, because a socket does not tell who wrote the request.
 
-Any website can make a local browser send requests. Cross-origin requests and public host names (DNS
-rebinding) therefore need the token too.
+The owner of a live network needs no token, and its one token is the administrator's. In a simulation, the
+listener identifies the owner. In an emulated network, the owner's requests come from the gateway's own device
+and those of other local users from `GUEST_IP`. Two kinds of request are never the owner's:
 
-A proxy that the owner or root runs connects as the owner, on behalf of anybody. So a request with a proxy's
-header is never the owner's. These headers only remove access, so forging one gains nothing.
+- Cross-origin requests and those to public host names (DNS rebinding), which any website can cause.
+- Requests with a proxy's header. These headers only remove access, so forging one gains nothing.
 
 Some firmware can send only a user name and a password, so the token may be a Basic password (RFC 7617). A
 browser remembers such a password, and adds it to any site's requests by itself. So it counts only for posting
@@ -29,9 +29,10 @@ from starlette.types import ASGIApp, Receive, Scope, Send
 
 from edge.observation import Observation
 from gateway.ingest.http.errors import Problem, json_response
-from gateway.ingest.http.roles import POSTS_READINGS, needed_role
+from gateway.ingest.http.roles import POSTS_READINGS, PROBES, needed_role
 from underlay.kernel.users import GUEST_IP
 from underlay.security.credentials import Credentials, Principal, Role
+from underlay.security.refused_senders import Sender
 
 _PAGES = "/dashboard"
 """Served without authentication, because the page itself prompts for the token."""
@@ -48,13 +49,14 @@ Only the routes for readings send it. On the dashboard's routes, it would open t
 
 @dataclass(frozen=True)
 class Peer:
-    """What a service's listener knows about a connection. It is `peer` in the state of each request."""
+    """What a listener knows about a connection. It is `peer` in the state of each request."""
 
-    is_owner: bool
-    on_authenticated: Callable[[], None]
+    on_authenticated: Callable[[], None] = lambda: None
     abort: Callable[[], None] = lambda: None
     is_exposed: bool = False
     """Whether the connection is unencrypted and does not come from a loopback address."""
+    is_owner: bool = False
+    """Only in a simulated network."""
 
 
 def add_auth(
@@ -65,18 +67,24 @@ def add_auth(
     accepted = credentials or Credentials(admin_only)
 
     def refusal(request: Request, peer: Peer | None) -> Response | None:
-        if peer:
-            is_owner = peer.is_owner
-            is_exposed = peer.is_exposed
-        else:
-            is_owner = credentials is None and _is_trusted(request, trusted)
-            is_exposed = False
+        path = _declared_path(app, request)
+        route = f"{request.method} {path}"
+        needed = needed_role(request.method, path) if path is not None else None
         token = _bearer_token(request)
-        takes_password = not token and _posts_readings(app, request) and not _is_cross_site(request)
+        takes_password = not token and route in POSTS_READINGS and not _is_cross_site(request)
         if takes_password:
             token = _basic_password(request)
-        principal = _authenticate(request, token, accepted, is_owner=is_owner, is_exposed=is_exposed)
+        if credentials is None:
+            is_owner = peer.is_owner if peer else _is_trusted(request, trusted)
+            principal = _network_client(request, token, accepted, is_owner=is_owner)
+        else:
+            principal = _service_client(token, credentials, needed, is_exposed=bool(peer and peer.is_exposed))
+            if needed is Role.INGEST:
+                _record_sender(request, credentials, principal, has_token=bool(token))
         if isinstance(principal, Response):
+            if credentials is not None and route in PROBES:
+                request.state.principal = None
+                return None
             if takes_password and principal.status_code == 401:  # some clients send it only if asked
                 principal.headers["WWW-Authenticate"] = _BASIC_OR_BEARER
             return principal
@@ -84,7 +92,7 @@ def add_auth(
             peer.on_authenticated()
         request.state.principal = principal
         request.state.device_tokens = accepted.devices
-        return _forbidden(app, request, principal)
+        return _forbidden(principal, needed)
 
     # Not `app.middleware`, which ends a stream normally after an error: a failed export would seem complete.
     def guard(app: ASGIApp) -> ASGIApp:
@@ -98,7 +106,7 @@ def add_auth(
             if error_response:
                 await error_response(scope, receive, send)
                 return
-            if peer is None:
+            if peer is None or request.state.principal is None:
                 await app(scope, receive, send)
                 return
             # Abort the connection if the device's token is revoked during the request.
@@ -168,38 +176,53 @@ def _basic_password(request: Request) -> bytes:
     return password
 
 
-def _authenticate(
-    request: Request, token: bytes, accepted: Credentials, *, is_owner: bool, is_exposed: bool
+def _service_client(
+    token: bytes, credentials: Credentials, needed: Role | None, *, is_exposed: bool
 ) -> Principal | Response:
-    """Return the client, or the refusal."""
-    if token:
-        principal = accepted.authenticate(token, devices_only=is_exposed)
-        if principal:
-            return principal
+    """Return the client of a service, or the refusal."""
+    principal = credentials.authenticate(token, devices_only=is_exposed) if token else None
+    if principal:
+        return principal
     if is_exposed:
-        return _unauthorized("plain HTTP needs a valid token of a device; others must use https://", accepted)
+        return _unauthorized("plain HTTP needs a token from `birdhouse device add`; others must use https://")
+    problem = "the token is wrong" if token else "a token is needed"
+    source = credentials.where_to_find(needed or Role.READ)
+    return _unauthorized(f"{problem}: send `Authorization: Bearer TOKEN` with {source}")
+
+
+def _record_sender(
+    request: Request, credentials: Credentials, client: Principal | Response, *, has_token: bool
+) -> None:
+    """List a sender of readings as refused, or take it off that list."""
+    sender = Sender("http", request.client.host if request.client else "", request.scope["path"])
+    if isinstance(client, Principal) and client.role.allows(Role.INGEST):
+        credentials.refused.remove(sender)
+    else:
+        credentials.refused.add(sender, has_token=has_token)
+
+
+def _network_client(
+    request: Request, token: bytes, accepted: Credentials, *, is_owner: bool
+) -> Principal | Response:
+    """Return the client of a live network, or the refusal."""
+    note = "" if accepted.tokens else ": this network was started without one, so only its owner has access"
     if token:
-        return _unauthorized("the token is wrong", accepted)
+        return accepted.authenticate(token) or _unauthorized(f"the token is wrong{note}")
     if not is_owner:
-        return _unauthorized("a token is needed", accepted)
+        return _unauthorized(f"a token is needed{note}")
     if _is_proxied(request):
-        return _unauthorized("a request through a proxy needs a token", accepted)
+        return _unauthorized(f"a request through a proxy needs a token{note}")
     if _is_foreign(request):
         hint = "use an IP address or localhost from the same origin, or send the bearer token"
         return json_response({"problem": f"untrusted Host or Origin: {hint}"}, 403)
     return Principal(Role.ADMIN)
 
 
-def _forbidden(app: FastAPI, request: Request, principal: Principal) -> Response | None:
+def _forbidden(principal: Principal, needed: Role | None) -> Response | None:
     """Return a 403 response if the client's role may not use the route. The router refuses unknown routes."""
-    role = principal.role
-    if role is Role.ADMIN:
+    if needed is None or principal.role.allows(needed):
         return None
-    path = _declared_path(app, request)
-    needed = needed_role(request.method, path) if path is not None else None
-    if needed is None or role.allows(needed):
-        return None
-    token_name = f"the {role} token" if principal.device is None else "a device's token"
+    token_name = f"the {principal.role} token" if principal.device is None else "a device's token"
     return json_response({"problem": f"this needs the {needed} token, not {token_name}"}, 403)
 
 
@@ -212,13 +235,7 @@ def _declared_path(app: FastAPI, request: Request) -> str | None:
     return None
 
 
-def _posts_readings(app: FastAPI, request: Request) -> bool:
-    return request.method == "POST" and f"POST {_declared_path(app, request)}" in POSTS_READINGS
-
-
-def _unauthorized(problem: str, accepted: Credentials) -> Response:
-    if not accepted.tokens:
-        problem += ": this network was started without one, so only its owner has access"
+def _unauthorized(problem: str) -> Response:
     return json_response({"problem": problem}, 401, {"WWW-Authenticate": "Bearer"})
 
 

@@ -187,7 +187,11 @@ def _completed(document: dict[str, Any]) -> dict[str, Any]:
     components["JobState"]["properties"]["watermark_s"] = {"type": ["number", "null"]}
     components["ImportedTable"] = {"type": "object", "description": "Internal; for SQL's `source`."}
     components["FaultRequest"]["properties"]["kind"]["enum"] = list(KINDS)
-    token = {"type": "http", "scheme": "bearer", "description": "Required for everyone but the owner."}
+    token = {
+        "type": "http",
+        "scheme": "bearer",
+        "description": "Required, except from the owner of a live network.",
+    }
     password = {"type": "http", "scheme": "basic", "description": "The token, with any user name."}
     for route in POSTS_READINGS:
         path = route.removeprefix("POST ").replace(":path", "")

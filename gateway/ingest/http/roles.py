@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from underlay.security.credentials import Role
 
-_ANY_ROLE = ("GET /healthz", "GET /readyz", "GET /openapi.json", "GET /api/v1/access")
+PROBES = ("GET /healthz", "GET /readyz")
+"""A service also answers these without a valid token. The request's `principal` is then None."""
+_ANY_ROLE = (*PROBES, "GET /openapi.json", "GET /api/v1/access")
 POSTS_READINGS = ("POST /api/v1/observations", "POST /api/v1/topics/{topic:path}")
 """Only these routes take the token as a Basic password."""
 _INGEST = (

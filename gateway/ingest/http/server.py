@@ -63,7 +63,7 @@ class HttpConfig(msgspec.Struct, frozen=True):
     """The same as the gateway's: larger observations are refused with 413."""
     sources: tuple[Source, ...] = ()
     access: Access | None = None
-    """TLS, roles and the owner rule, instead of `token`."""
+    """A service's TLS and roles, instead of `token`."""
     host_reports: FetchReports | None = None
     stall_s: float = STALL_S
     """After the first headers, how long a client may pause in sending a request or reading a response."""
@@ -253,17 +253,12 @@ class _TimeoutProtocol(H11Protocol):
     def connection_made(self, transport: Any) -> None:
         super().connection_made(transport)
         if self._caller is not None:
-            peer = Peer(
-                self._caller.is_owner,
-                self._on_authenticated,
-                abort=transport.abort,
-                is_exposed=self._caller.is_exposed,
-            )
+            peer = Peer(self._on_authenticated, transport.abort, self._caller.is_exposed)
             self.app_state = {"peer": peer}
         elif self._timeouts.bound is not None:
             client, server = map(transport.get_extra_info, ("peername", "sockname"))
             is_owner = client is not None and from_owner(client, server)
-            self.app_state = {"peer": Peer(is_owner, on_authenticated=lambda: None)}
+            self.app_state = {"peer": Peer(is_owner=is_owner)}
         # With large buffers, a slow reader would show no progress for minutes.
         transport.set_write_buffer_limits(PIECE_BYTES)
         if hasattr(socket, "TCP_NOTSENT_LOWAT"):

@@ -35,7 +35,8 @@ from underlay.hosting.uploads import Uploads
 from underlay.messages import Message
 from underlay.plan import BindingHost
 from underlay.security.access import Access
-from underlay.security.credentials import Principal, Role
+from underlay.security.credentials import Role
+from underlay.security.refused_senders import Sender
 
 _CONNECT_BYTES_MAX = 100_000
 _CLOSE_S = 10.0
@@ -135,13 +136,17 @@ class ListenerBinding:
         login = Login.parse(await reader.readexactly(length))
         credentials = self._config.access.credentials
         principal = credentials.authenticate(login.password, devices_only=caller.is_exposed)
-        # A password is checked even for the owner, who could otherwise not try out a sensor's settings.
-        if caller.is_owner and not login.password:
-            principal = Principal(Role.ADMIN)
+        sender = Sender("mqtt", caller.ip, login.client_id.decode(errors="replace"))
         if principal is None:
+            credentials.refused.add(sender, has_token=bool(login.password))
             refusal = packets.BAD_PASSWORD if login.password else packets.NOT_AUTHORIZED
-            writer.write(refusal.encode(login.version))
+            if caller.is_exposed:
+                reason = "without TLS, the password must be a token from `birdhouse device add`"
+            else:
+                reason = f"the password must be {credentials.where_to_find(Role.INGEST)}"
+            writer.write(login.refuse(refusal, reason))
             return
+        credentials.refused.remove(sender)
         caller.release()
         try:
             broker = await self._broker.connect(principal.device)

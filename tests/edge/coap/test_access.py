@@ -9,27 +9,25 @@ from edge.coap.access import FORBIDDEN, UNAUTHORIZED, CoapAccess
 from edge.coap.aiocoap_binding import AiocoapBinding
 from edge.coap.messages import CHANGED, Representation, Respond, Tuning
 from tests.ports import free_port
-from tests.underlay.security.ports import IP, PATIENCE_S, as_guest, running
+from tests.underlay.security.ports import IP, PATIENCE_S, running
 from underlay.security.credentials import Credentials
 
 pytestmark = pytest.mark.linux
 
 
 @pytest.mark.parametrize(
-    ("is_owner", "token", "public_ip", "code"),
+    ("token", "public_ip", "code"),
     [
-        (True, "", "", CHANGED),
-        (True, "wrong", "", UNAUTHORIZED),
-        (False, "", "", UNAUTHORIZED),
-        (False, "read", "", FORBIDDEN),
-        (False, "ingest", "", CHANGED),
-        (False, "admin", "", CHANGED),
-        (False, "", IP, CHANGED),
+        ("", "", UNAUTHORIZED),
+        ("wrong", "", UNAUTHORIZED),
+        ("read", "", FORBIDDEN),
+        ("ingest", "", CHANGED),
+        ("admin", "", CHANGED),
+        ("", IP, CHANGED),
+        ("wrong", IP, UNAUTHORIZED),
     ],
 )
-def test_who_may_post(tmp_path, monkeypatch, is_owner, token, public_ip, code):
-    if not is_owner:
-        as_guest(monkeypatch)
+def test_who_may_post(tmp_path, token, public_ip, code):
     credentials, port = Credentials.create(tmp_path), free_port()
     binding = AiocoapBinding("n", port, {"observations": "n"}, access=CoapAccess(credentials, public_ip))
     query = [f"token={credentials.tokens.get(token, token)}"] if token else []
@@ -42,7 +40,12 @@ def test_who_may_post(tmp_path, monkeypatch, is_owner, token, public_ip, code):
     with running(binding, accept), socket.socket(type=socket.SOCK_DGRAM) as client:
         client.settimeout(PATIENCE_S)
         client.sendto(request.encode(), (IP, port))
-        assert client.recv(1024)[1] == code
+        response = client.recv(1024)
+    assert response[1] == code
+    assert (b"tokens/ingest.token" in response) == (code != CHANGED and not public_ip)
+    assert [sender.name for sender in credentials.refused.recent()] == (
+        [] if code == CHANGED else ["/observations"]
+    )
 
 
 def test_the_port_leaves_loopback_only_on_request():

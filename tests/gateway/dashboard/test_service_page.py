@@ -8,13 +8,11 @@ import sys
 import time
 from contextlib import closing
 from pathlib import Path
+from urllib.parse import quote
 
 import httpx
 import pytest
 
-from gateway.cluster.folder import open_machine
-from gateway.service.examples import example_commands
-from gateway.service.ports import Endpoint
 from tests.gateway.dashboard.devtools import CHROMIUM, Browser
 from tests.gateway.dashboard.page import LIVE, enter_token, shows, text_of
 from tests.gateway.dashboard.stand_in import PHOTOGRAPH
@@ -47,7 +45,10 @@ def post(service, topic, body, prefix="birdhouse/"):
 
     def attempt():
         url = f"{service.url}/api/v1/topics/{prefix}{topic}"
-        status = httpx.post(url, content=body, timeout=PATIENCE_S, trust_env=False).status_code
+        headers = service.bearer("ingest")
+        status = httpx.post(
+            url, content=body, headers=headers, timeout=PATIENCE_S, trust_env=False
+        ).status_code
         return status != 503 and status
 
     return until(attempt)
@@ -80,9 +81,10 @@ def run_commands(folder, commands):
 def test_the_empty_page_leads_to_a_reading_with_a_unit(chromium, tmp_path, protocol):
     with served(tmp_path / "my data", "--replicas", "1") as service, chromium.new_tab():
         chromium.look_like(*SCREENS["phone"])
-        chromium.open(service.url)
+        chromium.open(service.link("read"))
         chromium.wait(shows("#first-reading", "No readings yet"))
         assert_fits(chromium)
+        assert "birdhouse_" not in chromium.value("document.body.innerHTML")
         commands = [chromium.value(text_of(f"#example-{name} pre")) for name in (protocol, "picture")]
         run_commands(tmp_path / "shell", commands)
         chromium.wait(shows(tile("garden"), "21.5 °C"))
@@ -91,13 +93,14 @@ def test_the_empty_page_leads_to_a_reading_with_a_unit(chromium, tmp_path, proto
 
 
 @pytest.mark.needs("mosquitto_pub")
-def test_the_commands_get_a_token_where_the_owner_needs_one(tmp_path, monkeypatch):
-    monkeypatch.setattr("gateway.service.examples.LINUX", False)
-    with served(tmp_path / "my data", "--replicas", "1") as service:
-        endpoints = {name: Endpoint(name, "127.0.0.1", service.port(name)) for name in ("http", "mqtt")}
-        commands = example_commands(open_machine(service.folder), endpoints)
+def test_the_commands_add_a_device_if_the_shared_token_is_off(tmp_path):
+    folder = tmp_path / "my data"
+    with served(folder, "--replicas", "1"), (folder / "cluster.toml").open("a") as settings:
+        settings.write("\n[ingest]\nshared_token = false\n")
+    with served(folder) as service:
+        commands = json.loads(service.request("/api/v1/state"))["examples"]
         assert [name for name, command in commands.items() if "$TOKEN" not in command] == ["token"]
-        run_commands(tmp_path / "shell", [*commands.values(), 'test -n "$TOKEN"'])
+        run_commands(tmp_path / "shell", commands.values())
         garden = json.loads(service.request("/api/v1/devices/garden"))
         assert garden["kept"] == 3
 
@@ -130,7 +133,7 @@ def farm(tmp_path_factory):
 
 
 def test_sensors_in_trouble_come_first_with_their_reason_and_last_message(browser, farm):
-    browser.open(farm.url)
+    browser.open(farm.link("read"))
     browser.wait(shows("header", "3 of 7 devices in trouble\n2 refused, 1 sending no value"))
     assert browser.value(TILES) == ["attic", "pump", "well", "barn", "boiler", "climate", "mast"]
     for device, phrases in {
@@ -150,7 +153,7 @@ def test_sensors_in_trouble_come_first_with_their_reason_and_last_message(browse
 
 
 def test_an_old_value_shows_its_age_and_no_kind_is_hidden(browser, farm):
-    browser.open(farm.url)
+    browser.open(farm.link("read"))
     browser.wait(LIVE)
     values = browser.value(text_of(f"{tile('barn')} dl")).split("\n")
     assert values == ["humidity", "56 %", "temperature", "4.5 °C", "9 d ago"]
@@ -164,13 +167,13 @@ def test_a_full_tile_shows_the_reading_before_the_battery_and_the_link(chromium,
     message = {"battery": 97, "linkquality": 80, "tamper": False, "voltage": 3000, "water_leak": True}
     with served(tmp_path / "home", "--replicas", "1") as service, chromium.new_tab():
         post(service, "sink", json.dumps(message), prefix="zigbee2mqtt/")
-        chromium.open(service.url)
+        chromium.open(service.link("read"))
         chromium.wait(shows(tile("sink"), "and 1 more"))
         assert "leak" in chromium.value(text_of(f"{tile('sink')} dt"))
 
 
 def test_dead_letters_are_shown_by_sender(browser, farm):
-    browser.open(farm.url)
+    browser.open(farm.link("read"))
     browser.wait(shows("header", "Dead letters from 3 senders"))
     browser.click("#summary-letters")
     browser.wait('document.getElementById("h-dead-letters").getBoundingClientRect().bottom < innerHeight')
@@ -184,6 +187,22 @@ def test_dead_letters_are_shown_by_sender(browser, farm):
     assert_fits(browser)
 
 
+def test_a_refused_sender_is_shown_until_it_has_a_token(browser, tmp_path):
+    topic = f"{'long' * 20}/{MARKUP}"
+    with served(tmp_path / "data", "--replicas", "1") as service:
+        browser.open(service.link("read"))
+        for _ in range(2):
+            httpx.post(f"{service.url}/api/v1/topics/{quote(topic)}", content="1", trust_env=False)
+        browser.wait(shows("header", "1 sender without a valid token"))
+        browser.wait(shows("#refused-senders", "2 attempts"))
+        text = browser.value(text_of("#refused-senders"))
+        assert [phrase for phrase in ("HTTP from 127.0.0.1", "no token", topic) if phrase not in text] == []
+        assert_fits(browser)
+        post(service, quote(topic), "1", prefix="")
+        browser.wait('document.getElementById("refused-senders-part").hidden')
+        assert "valid token" not in browser.value(text_of("header"))
+
+
 def test_a_sensor_falls_silent_recovers_and_outlives_the_service(browser, tmp_path):
     folder = tmp_path / "data"
     with served(folder, "--replicas", "1"):
@@ -191,7 +210,7 @@ def test_a_sensor_falls_silent_recovers_and_outlives_the_service(browser, tmp_pa
     settings = (folder / "cluster.toml").read_text()
     (folder / "cluster.toml").write_text(settings + "\n[ingest]\nsilent_after_s = 3\n")
     with served(folder) as service:
-        browser.open(service.url)
+        browser.open(service.link("read"))
         assert post(service, "pond/temperature", '{"value": 11, "unit": "°C"}') == 200
         browser.wait(shows("header", "1 of 1 device in trouble\n1 silent"))
         assert "silent for" in browser.value(text_of(tile("pond")))
@@ -210,7 +229,7 @@ def test_a_sensor_falls_silent_recovers_and_outlives_the_service(browser, tmp_pa
 def test_a_job_has_local_windows_and_units_and_a_double_click_submits_one(browser, farm):
     jobs_before = len(json.loads(farm.request("/api/v1/jobs"))["jobs"])
     browser.call("Emulation.setTimezoneOverride", timezoneId="Asia/Tokyo")
-    browser.open(farm.url)
+    browser.open(farm.link("admin"))
     browser.wait(LIVE)
     browser.click("#jobs summary")
     browser.wait(shows("#job-form", "Run the job"))
@@ -238,7 +257,7 @@ def test_a_job_for_text_is_refused_on_readings(farm, name):
 
 
 def test_a_wrong_token_is_named_and_jobs_ask_for_the_admin_token(browser, farm):
-    read, admin = ((farm.folder / f"tokens/{role}.token").read_text().strip() for role in ("read", "admin"))
+    read, admin = farm.token("read"), farm.token("admin")
     browser.open(f"{farm.url}/dashboard/#token=wrong")
     browser.wait(shows("#token-form", "the token is wrong"))
     enter_token(browser, read)

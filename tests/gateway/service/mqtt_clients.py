@@ -18,6 +18,11 @@ def publish(port, topic, *options, lines=None):
     return subprocess.run(argv, input=lines, capture_output=True, text=True, timeout=PATIENCE_S, check=False)
 
 
+def publish_to(service, topic, *options, lines=None):
+    """Publish to a service's own port, with the admin token."""
+    return publish(service.port("mqtt"), topic, *service.login(), *options, lines=lines)
+
+
 def picture(size_bytes):
     return b"\xff\xd8" + random.Random(size_bytes).randbytes(size_bytes - 2)
 

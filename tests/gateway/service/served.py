@@ -62,6 +62,21 @@ class Served:
     def port(self, protocol: str) -> int:
         return int(self.endpoints[protocol].rpartition(":")[2])
 
+    def token(self, role: str = "admin") -> str:
+        return (self.folder / f"tokens/{role}.token").read_text().strip()
+
+    def bearer(self, role: str = "admin") -> dict[str, str]:
+        """The header of an HTTP request."""
+        return {"Authorization": f"Bearer {self.token(role)}"}
+
+    def login(self, role: str = "admin") -> tuple[str, ...]:
+        """The options of `mosquitto_pub` and `mosquitto_sub`."""
+        return "-u", "anybody", "-P", self.token(role)
+
+    def link(self, role: str = "admin") -> str:
+        """The address that logs a browser in."""
+        return f"{self.url}/dashboard/#token={self.token(role)}"
+
     def kill(self) -> None:
         """Send SIGKILL, and wait until all its processes have ended with it."""
         below = descendants(self.process.pid)
@@ -84,8 +99,7 @@ class Served:
 
     def request(self, path: str, body: bytes | None = None) -> bytes:
         """GET, or POST the body, with the admin token. Raises OSError unless it succeeds."""
-        token = (self.folder / "tokens/admin.token").read_text().strip()
-        request = urllib.request.Request(self.url + path, body, {"Authorization": f"Bearer {token}"})
+        request = urllib.request.Request(self.url + path, body, self.bearer())
         opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
         try:
             with opener.open(request, timeout=PATIENCE_S) as response:

@@ -10,7 +10,7 @@ from contextlib import suppress
 import pytest
 
 from tests.gateway.service.coap_client import coap
-from tests.gateway.service.mqtt_clients import command, publish
+from tests.gateway.service.mqtt_clients import command, publish_to
 from tests.gateway.service.served import served
 from tests.waiting import PATIENCE_S, until
 
@@ -41,13 +41,7 @@ def post(service, topic, body, token=None):
 
 
 def send(service, topic, message, *options):
-    assert publish(service.port("mqtt"), topic, "-m", message, *tls(service), *options).returncode == 0
-
-
-def tls(service):
-    return (
-        ("--cafile", str(service.folder / "ca.pem")) if service.endpoints["mqtt"].startswith("mqtts") else ()
-    )
+    assert publish_to(service, topic, "-m", message, *options).returncode == 0
 
 
 def devices(service):
@@ -100,7 +94,7 @@ def test_a_token_answers_for_what_it_sends_under_another_name(service):
 def test_an_oversized_mqtt_message_names_its_device(service, tmp_path):
     (tmp_path / "large").write_bytes(bytes(30 * 2**20))
     with suppress(subprocess.TimeoutExpired):
-        publish(service.port("mqtt"), "birdhouse/camera/photograph", "-f", tmp_path / "large", *tls(service))
+        publish_to(service, "birdhouse/camera/photograph", "-f", tmp_path / "large")
     assert "the limit is" in until(lambda: devices(service).get("camera"))["reason"]
 
 
@@ -175,7 +169,7 @@ def test_the_null_that_follows_an_action_of_zigbee2mqtt_is_no_fault(service):
 @pytest.mark.parametrize("session", [("-V", "mqttv311"), ("-V", "mqttv5", "-x", "600")], ids=["3", "5"])
 def test_an_unknown_topic_is_a_dead_letter_unless_somebody_subscribes(service, session):
     topic = f"garden/{session[1]}"
-    subscribe = command("mosquitto_sub", service.port("mqtt"), topic, "-i", topic, *tls(service), "-E")
+    subscribe = command("mosquitto_sub", service.port("mqtt"), topic, "-i", topic, *service.login(), "-E")
     subprocess.run(subscribe, check=True, timeout=PATIENCE_S)
     send(service, topic, "its subscriber has left")
     subprocess.run([*subscribe, "-c", *session], check=True, timeout=PATIENCE_S)

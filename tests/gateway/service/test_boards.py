@@ -14,7 +14,7 @@ import pytest
 from edge.mqtt.client_packets import packet, string
 from gateway.cluster.folder import identity_in
 from tests.gateway.observations.formats.exif_pictures import taken_at
-from tests.gateway.service.mqtt_clients import picture, publish, stored
+from tests.gateway.service.mqtt_clients import picture, publish_to, stored
 from tests.gateway.service.served import served
 from tests.needs import skip_or_fail
 from tests.underlay.security.authorities import issued
@@ -57,11 +57,14 @@ def exchange(service):
 @pytest.mark.parametrize("library", ["bearssl", "mbedtls"])
 def test_a_board_connects_by_address(service, exchange, library):
     head = f"POST /api/v1/topics/birdhouse/{library}/bird HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: 5"
+    token = service.token("ingest")
+    head += f"\r\nAuthorization: Bearer {token}"
     assert exchange(library, service.port("http"), f"{head}\r\n\r\nrobin".encode()).startswith(
         b"HTTP/1.1 200"
     )
     assert stored(service, f"{library}/bird") == [{"value": "robin"}]
-    connect = packet(0x10, b"\0\4MQTT\4\2\0\0" + string(library.encode()))
+    login = string(b"board") + string(token.encode())
+    connect = packet(0x10, b"\0\4MQTT\4\xc2\0\0" + string(library.encode()) + login)
     assert exchange(library, service.port("mqtt"), connect) == b"\x20\2\0\0"
 
 
@@ -109,7 +112,7 @@ def test_a_failed_handshake_gets_an_alert_and_is_logged_once(service, exchange, 
     ],
 )
 def test_esphome_needs_no_source(service, entity, message, kind, value):
-    assert publish(service.port("mqtt"), f"porch/{entity}/state", "-r", "-m", message).returncode == 0
+    assert publish_to(service, f"porch/{entity}/state", "-r", "-m", message).returncode == 0
     assert stored(service, f"porch/{kind}") == [value]
 
 
@@ -125,7 +128,18 @@ def test_two_pictures_of_one_second_are_each_stored_once(service, origin):
     }[origin]
     pictures = [header + picture(size_bytes) for size_bytes in (200_000, 200_001)]
     for jpeg in pictures * 2:
-        run("curl", "-sSf", "--noproxy", "*", "-F", "image=@-", *options, sent=jpeg)
+        run(
+            "curl",
+            "-sSf",
+            "--noproxy",
+            "*",
+            "-u",
+            f"cam:{service.token()}",
+            "-F",
+            "image=@-",
+            *options,
+            sent=jpeg,
+        )
     rows = json.loads(service.patiently(f"/api/v1/devices/{origin}/photograph/observations"))["observations"]
     assert [row["t_event"] for row in rows] == [time_s, time_s]
     assert sorted(b64decode(row["payload"]) for row in rows) == sorted(pictures)

@@ -56,7 +56,7 @@ class Board(paho.Client):
 
 
 @contextmanager
-def connected(service, token=None, *, will=None):
+def connected(service, token, *, will=None):
     board = Board()
     board.username_pw_set("admin", token)
     if will:
@@ -71,7 +71,7 @@ def connected(service, token=None, *, will=None):
 
 def test_stock_firmware_stays_connected_and_reaches_only_its_own_topics(service):
     with (
-        connected(service) as owner,
+        connected(service, service.token()) as owner,
         connected(service, add(service, "plug"), will="tele/plug/LWT") as tasmota,
         connected(service, add(service, "porch"), will="porch/status") as esphome,
     ):
@@ -127,7 +127,7 @@ def test_a_command_waits_for_a_sleeping_device_after_mosquittos_restart(service)
     os.kill(service.pid("mosquitto"), signal.SIGTERM)
     service.until("mosquitto is running again")
     with connected(service, add(service, "newcomer")):  # This reloads the access list.
-        publish(service.port("mqtt"), "birdhouse/sleeper/command/snap", "-n")
+        publish(service.port("mqtt"), "birdhouse/sleeper/command/snap", "-n", *service.login())
     with connected(service, token) as board:
         assert "birdhouse/sleeper/command/snap" in board.heard_before("sleeper/end")
 

@@ -15,7 +15,7 @@ import pytest
 from edge.mqtt.client_packets import packet, string
 from edge.mqtt.mosquitto import find_mosquitto
 from gateway.ingest.mqtt.listener import Listener, ListenerBinding
-from tests.gateway.service.mqtt_clients import command, picture, publish, stored, stored_pictures
+from tests.gateway.service.mqtt_clients import command, picture, publish, publish_to, stored, stored_pictures
 from tests.gateway.service.served import served
 from tests.ports import free_port
 from tests.waiting import PATIENCE_S, until
@@ -25,6 +25,7 @@ from underlay.security.tls import Identity
 
 pytestmark = pytest.mark.needs("mosquitto")
 PING, PONG = b"\xc0\0", b"\xd0\0"
+USER_AND_PASSWORD = 0xC0
 
 
 @pytest.fixture(scope="module")
@@ -35,14 +36,14 @@ def service(tmp_path_factory):
 
 
 def login(service, role):
-    token = (service.folder / f"tokens/{role}.token").read_text().strip()
-    return "--cafile", service.folder / "ca.pem", "-u", "anybody", "-P", token
+    return "--cafile", service.folder / "ca.pem", *service.login(role)
 
 
-def connect_packet(client_id, *, version=4, clean=False, keepalive_s=0):
+def connect_packet(service, client_id, *, version=4, clean=False, keepalive_s=0):
     session_expiry = b"\5\x11\0\0\1\0" if version == 5 else b""
-    settings = bytes((version, clean << 1, 0, keepalive_s)) + session_expiry
-    return packet(0x10, b"\0\4MQTT" + settings + string(client_id))
+    settings = bytes((version, USER_AND_PASSWORD | clean << 1, 0, keepalive_s)) + session_expiry
+    credentials = string(b"anybody") + string(service.token().encode())
+    return packet(0x10, b"\0\4MQTT" + settings + string(client_id) + credentials)
 
 
 def dial(service):
@@ -59,7 +60,7 @@ def reply(client):
 @contextmanager
 def connected(service, client_id, **settings):
     with dial(service) as client:
-        client.sendall(connect_packet(client_id, **settings))
+        client.sendall(connect_packet(service, client_id, **settings))
         assert reply(client)[:4:3] == b"\x20\0"
         yield client
 
@@ -82,13 +83,13 @@ def test_a_burst_with_qos_0_is_stored_in_order_after_its_sender_has_left(service
     until(lambda: stored(service, "burst/n") == list(range(900)), 0.1)
 
 
-def test_the_owner_publishes_a_real_sensors_message_without_a_token(service):
-    publish(service.port("mqtt"), "zigbee2mqtt/porch", "-m", '{"temperature": 21.5}')
+def test_a_real_sensors_message_is_stored(service):
+    publish_to(service, "zigbee2mqtt/porch", "-m", '{"temperature": 21.5}')
     assert len(stored(service, "porch/temperature")) == 1
 
 
 def test_an_unreadable_message_becomes_a_dead_letter(service):
-    assert publish(service.port("mqtt"), "birdhouse/odd/level", "-m", "{broken").returncode == 0
+    assert publish_to(service, "birdhouse/odd/level", "-m", "{broken").returncode == 0
     assert b"birdhouse/odd/level" in service.request("/api/v1/dead-letters")
 
 
@@ -143,16 +144,14 @@ def test_the_acknowledgement_waits_for_the_majority_and_a_resend_is_stored_once(
 
 
 def test_a_malformed_topic_is_a_dead_letter(service):
-    assert publish(service.port("mqtt"), "birdhouse/cam1/sensor/level", "-m", "1").returncode == 0
+    assert publish_to(service, "birdhouse/cam1/sensor/level", "-m", "1").returncode == 0
     assert b"birdhouse/cam1/sensor/level" in service.request("/api/v1/dead-letters")
 
 
 def test_a_large_photograph_and_its_retry_are_stored_once(service, tmp_path):
     (tmp_path / "a.jpg").write_bytes(picture(4_300_000))
     for _ in range(2):
-        assert (
-            publish(service.port("mqtt"), "birdhouse/big/photograph", "-f", tmp_path / "a.jpg").stderr == ""
-        )
+        assert publish_to(service, "birdhouse/big/photograph", "-f", tmp_path / "a.jpg").stderr == ""
     assert stored_pictures(service, "big/photograph") == [picture(4_300_000)]
 
 
@@ -188,15 +187,15 @@ def test_a_photograph_above_the_limit_is_refused_and_logged(service, version, si
 def test_mosquitto_pub_reports_an_oversized_photograph(service, tmp_path):
     (tmp_path / "a.jpg").write_bytes(bytes(23_000_000))
     options = "-V", "mqttv5", "-f", tmp_path / "a.jpg"
-    assert publish(service.port("mqtt"), "birdhouse/huge/photograph", *options).returncode
+    assert publish_to(service, "birdhouse/huge/photograph", *options).returncode
 
 
 def test_an_assigned_client_id_resumes_its_session(service):
     with dial(service) as client:
-        client.sendall(connect_packet(b"", version=5, clean=True))
+        client.sendall(connect_packet(service, b"", version=5, clean=True))
         assigned = re.search(rb"auto-[\w-]+", reply(client))[0]
     with dial(service) as client:
-        client.sendall(connect_packet(assigned, version=5))
+        client.sendall(connect_packet(service, assigned, version=5))
         assert reply(client)[2:4] == b"\1\0"
 
 
@@ -206,7 +205,7 @@ def test_a_bridges_live_readings_count_and_its_replays_do_not(service, tmp_path,
     (tmp_path / "conf").write_text(
         f"user root\nlistener {port} 127.0.0.1\nallow_anonymous true\npersistence true\n"
         f"connection {version}\naddress 127.0.0.1:{service.port('mqtt')}\ntopic # out 1\n"
-        f"bridge_protocol_version {version}\n"
+        f"bridge_protocol_version {version}\nremote_username bridge\nremote_password {service.token()}\n"
     )
 
     def is_up():
@@ -237,7 +236,7 @@ def test_mosquitto_has_no_port_and_is_restarted(service):
     )
     os.kill(pid, signal.SIGKILL)
     service.until("mosquitto is running again")
-    assert publish(service.port("mqtt"), "birdhouse/again/level", "-m", "1").returncode == 0
+    assert publish_to(service, "birdhouse/again/level", "-m", "1").returncode == 0
 
 
 def against_port(service, folder, client):
@@ -256,17 +255,11 @@ def against_port(service, folder, client):
     return asyncio.run(attempt())
 
 
-def test_a_client_other_than_the_owner_needs_a_token(service, tmp_path, monkeypatch):
-    monkeypatch.setattr("underlay.hosting.secure_listener.from_owner", lambda peer, own: False)
-    done = against_port(service, tmp_path, lambda port: publish(port, "x", "-n", "-q", "0", "-u", "admin"))
-    assert "not authorised" in done.stderr
-
-
 def test_a_stall_within_a_small_packet_times_out_and_idleness_does_not(service, tmp_path, monkeypatch):
     monkeypatch.setattr("gateway.ingest.mqtt.relay.STALL_S", 0.01, raising=False)
 
     def stall(port):
-        listener = Mock(port=lambda _: port)
+        listener = Mock(port=lambda _: port, token=service.token)
         with connected(listener, b"idle") as idle:
             for beginning in (b"\x32", b"\x32\x80", b"\x32\x10\0\1a"):
                 with connected(listener, b"stalled") as client:

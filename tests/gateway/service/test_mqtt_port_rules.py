@@ -10,7 +10,7 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from edge.mqtt.bridge_replay import PAUSE_S
-from edge.mqtt.client_packets import Login, packet, string
+from edge.mqtt.client_packets import packet, string
 from edge.sink import Unreadable
 from gateway.ingest.mqtt import relay as mqtt_relay
 from gateway.ingest.mqtt.budgets import NodeClient, SlowReaders
@@ -55,12 +55,12 @@ class Port:
         self.node.now += 1
         self.node.tell(message)
 
-    async def dial(self, first_bytes, *, owner=False, exposed=False):
+    async def dial(self, first_bytes, *, exposed=False):
         client, broker = Peer(), Peer()
         self._binding._broker = Mock(connect=AsyncMock(return_value=(broker.reader, broker)))
         self.connections.append(
             asyncio.create_task(
-                self._binding._admit(Mock(is_owner=owner, is_exposed=exposed), client.reader, client)
+                self._binding._admit(Mock(ip="127.0.0.1", is_exposed=exposed), client.reader, client)
             )
         )
         await client.send(first_bytes)
@@ -352,27 +352,28 @@ def test_the_store_client_gets_the_timers_and_lost_peers_that_make_it_retry():
 # -- roles
 
 
-@pytest.mark.parametrize("owner", [False, True])
 @pytest.mark.parametrize("role", [b"ingest", b"read", b"admin"])
 @in_loop
-async def test_mosquitto_gets_the_tokens_role_and_a_client_id_of_that_role_but_no_token(port, role, owner):
-    _, broker = await port.dial(connect(password=role), owner=owner)
+async def test_mosquitto_gets_the_tokens_role_and_a_client_id_of_that_role_but_no_token(port, role):
+    _, broker = await port.dial(connect(password=role))
     assert broker.take() == packet(0x10, b"\0\4MQTT\4\x80\0\0" + string(role + b":cam") + string(role))
 
 
-@in_loop
-async def test_the_owner_needs_no_token(port):
-    _, broker = await port.dial(connect(), owner=True)
-    assert Login.parse(broker.take()[2:]).client_id == b"admin:cam"
-
-
 @pytest.mark.parametrize(
-    ("password", "owner", "code"),
-    [(b"", False, 5), (b"wrong", False, 4), (b"wrong", True, 4), (b"admi", False, 4), (b"admins", False, 4)],
+    ("limit", "has_reason"), [(b"", True), (b"\x27\0\0\1\0", True), (b"\x27\0\0\0\x20", False)]
 )
 @in_loop
-async def test_a_missing_or_wrong_token_reaches_nothing(port, password, owner, code):
-    client, broker = await port.dial(connect(password=password) + publish(0), owner=owner)
+async def test_mqtt_5_is_told_where_the_token_is_unless_its_packets_are_too_small(port, limit, has_reason):
+    settings = b"\5\0\0\0" + bytes((len(limit),)) + limit
+    client, _ = await port.dial(packet(0x10, b"\0\4MQTT" + settings + string(b"cam")))
+    connack = client.take()
+    assert b"tokens/ingest.token" in connack if has_reason else connack == b"\x20\3\0\x87\0"
+
+
+@pytest.mark.parametrize(("password", "code"), [(b"", 5), (b"wrong", 4), (b"admi", 4), (b"admins", 4)])
+@in_loop
+async def test_a_missing_or_wrong_token_reaches_nothing(port, password, code):
+    client, broker = await port.dial(connect(password=password) + publish(0))
     assert (client.take(), broker.take(), port.node.sent) == (bytes((0x20, 2, 0, code)), b"", [])
     assert port.connections[-1].result() is None
 
@@ -380,7 +381,7 @@ async def test_a_missing_or_wrong_token_reaches_nothing(port, password, owner, c
 @pytest.mark.parametrize("data", [b"\x30" + connect()[1:], b"\x10\xff\xff\x7f"], ids=["PUBLISH", "2 MB"])
 @in_loop
 async def test_a_connection_must_begin_with_a_small_connect(port, data):
-    await port.dial(data, owner=True)
+    await port.dial(data)
     assert port.connections[-1].result() is None
 
 

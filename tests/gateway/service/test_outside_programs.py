@@ -1,7 +1,7 @@
 """What an outside program had acknowledged is stored once, after a week's backlog and a crash.
 
-Each program has its default settings, apart from its address, QoS 1 and what its row states. MQTT's readings
-have no time of their own, because the store would hide a repeat of a dated one.
+Each program has its default settings, apart from its address, its token, QoS 1 and what its row states.
+MQTT's readings have no time of their own, because the store would hide a repeat of a dated one.
 """
 
 import json
@@ -32,7 +32,14 @@ QUEUE = 1000
 UNLIMITED = "max_queued_messages 0"
 """mosquitto's default queue, and the setting that the manual recommends."""
 _POLL_S = 0.5
-CURL = ("curl", "--noproxy", "*", "--silent", "--fail")
+
+
+def curl(service):
+    return "curl", "--noproxy", "*", "--silent", "--fail", "--oauth2-bearer", service.token("ingest")
+
+
+def coap_url(service, device):
+    return f"{service.endpoints['coap']}/topics/{topic(device)}?token={service.token('ingest')}"
 
 
 def run(*argv, text=None):
@@ -56,6 +63,7 @@ def send_lines(port, device, values):
 
 def by_paho(service, device, values):
     client = paho.Client(paho.CallbackAPIVersion.VERSION2)
+    client.username_pw_set(device, service.token("ingest"))
     client.connect("127.0.0.1", service.port("mqtt"))
     while not client.is_connected():
         assert client.loop() == paho.MQTT_ERR_SUCCESS
@@ -68,18 +76,20 @@ def by_paho(service, device, values):
 
 def by_curl(service, device, values):
     for batch in batches(values, DAY):
-        run(*CURL, "-d", batch, f"{service.url}/api/v1/topics/{topic(device)}")
+        run(*curl(service), "-d", batch, f"{service.url}/api/v1/topics/{topic(device)}")
 
 
 def by_libcoap(service, device, values):
-    url = f"{service.endpoints['coap']}/topics/{topic(device)}"
+    url = coap_url(service, device)
     for batch in batches(values, DAY):
         run("coap-client-notls", "-m", "put", "-f", "-", url, text=batch)
 
 
 def by_board(service, device, values):
     """The board restarts for each request, so its port and message id never change."""
-    post = b"\x40\x02\x00\x01\xb6topics\x09birdhouse%c%b\x05level\xff" % (len(device), device.encode())
+    post = b"\x40\x02\x00\x01\xb6topics\x09birdhouse%c%b\x05level" % (len(device), device.encode())
+    query = f"token={service.token('ingest')}".encode()
+    post += b"\x4d%c%b\xff" % (len(query) - 13, query)  # Uri-Query, with an extended length
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as board:
         board.settimeout(PATIENCE_S)
         board.connect(("127.0.0.1", service.port("coap")))
@@ -101,7 +111,7 @@ def by_board(service, device, values):
 def mosquitto(path, *settings):
     port = free_port()
     conf = path.with_suffix(".conf")
-    # Started by root, it would change to another user, who needs a token. Other users ignore `user`.
+    # Started by root, it would change to another user. Other users ignore `user`.
     access = (f"listener {port} 127.0.0.1", "allow_anonymous true", "user root")
     conf.write_text("\n".join([*access, *settings, ""]))
     with subprocess.Popen([find_mosquitto(), "-c", conf]) as process:
@@ -124,7 +134,8 @@ def broker(service, broker_port):
 @contextmanager
 def bridge(name, service, _broker_port, settings=()):
     link = (f"connection {name}", f"address 127.0.0.1:{service.port('mqtt')}", "topic birdhouse/# out 1")
-    with mosquitto(service.folder.with_name(name), *settings, *link) as port:
+    login = (f"remote_username {name}", f"remote_password {service.token('ingest')}")
+    with mosquitto(service.folder.with_name(name), *settings, *link, *login) as port:
         publish(port, f"birdhouse/{name}/up", "-r", "-q", "0", "-m", "1")
         until(lambda: stored(service, f"{name}/up"), _POLL_S)
         yield partial(send_lines, port)
@@ -194,10 +205,10 @@ def test_a_backlog_is_stored_once_across_a_restart(tmp_path, senders):
 def test_a_body_is_cbor_only_if_its_sender_says_so(tmp_path):
     with served(tmp_path / "data") as service:
         for content_format in ("0", "60"):
-            url = f"{service.endpoints['coap']}/topics/birdhouse/a/level"
+            url = coap_url(service, "a")
             run("coap-client-notls", "-m", "post", "-t", content_format, "-e", "3", url)
         run(
-            *CURL,
+            *curl(service),
             "-H",
             "Content-Type: application/cbor",
             "-d",

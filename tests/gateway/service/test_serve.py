@@ -8,6 +8,7 @@ import subprocess
 import sys
 import tempfile
 import time
+from itertools import takewhile
 from pathlib import Path
 
 import msgspec
@@ -17,11 +18,13 @@ import pytest
 import birdhouse
 from tests.gateway.service.served import descendants, served
 from tests.launcher import BIRDHOUSE
+from tests.ports import free_port
 from tests.underlay.security.ports import IP, read_to_end
 from tests.waiting import PATIENCE_S, until
 from underlay.hosting.streams import Hello, framed
 from underlay.hosting.supervisor import LOG_BYTES_MAX
 from underlay.kernel.processes import Identity
+from underlay.security.credentials import Credentials, Role
 
 pytestmark = pytest.mark.integration
 
@@ -70,9 +73,30 @@ def test_printed_command_stores_a_reading_with_its_unix_time(service):
     assert (service.folder / "data").stat().st_uid != 0
 
 
+def test_a_log_has_no_token_but_a_command_that_prints_the_link(service):
+    (command,) = [line for line in service.said().splitlines() if "#token=" in line]
+    assert as_user("sh", "-c", command).strip() == service.link("read")
+    assert [role for role in Role if service.token(role) in service.said()] == []
+
+
+def test_a_terminal_shows_the_link_with_the_read_token(tmp_path):
+    screen, terminal = os.openpty()
+    command = [*BIRDHOUSE, "serve", "--dir", tmp_path / "data", "--replicas", "1", "--port", str(free_port())]
+    with subprocess.Popen(command, stderr=terminal) as process, open(screen, encoding="utf-8") as lines:
+        os.close(terminal)
+        try:
+            shown = "".join(takewhile(lambda line: "ready; " not in line, lines))
+        finally:
+            process.terminate()
+            process.wait(PATIENCE_S)
+    tokens = Credentials.load(tmp_path / "data/tokens").tokens
+    assert f"/dashboard/#token={tokens[Role.READ]}\n" in shown
+    assert [role for role in Role if tokens[role] in shown] == [Role.READ]
+
+
 @pytest.mark.needs("coap-client-notls")
 def test_accepts_coap_at_the_printed_url(service):
-    url = f"{service.endpoints['coap']}/topics/birdhouse/pond/level"
+    url = f"{service.endpoints['coap']}/topics/birdhouse/pond/level?token={service.token('ingest')}"
     as_user("coap-client-notls", "-m", "post", "-e", "3", url)
     assert until(lambda: readings(service, "pond/level"))[0]["payload"] == 3
 

@@ -75,8 +75,18 @@ def ask(connection, line):
 
 
 @pytest.mark.linux
-def test_the_owner_needs_no_token_and_others_do(tmp_path, monkeypatch):
-    access = access_in(tmp_path)
+def test_a_service_tells_its_owner_where_the_token_is(tmp_path):
+    with serving(access_in(tmp_path)) as (port, _), connect(port) as owner:
+        for line, code in (("PING", b"-NOAUTH"), ("HELLO 3", b"-NOAUTH"), ("AUTH wrong", b"-WRONGPASS")):
+            owner.sendall(f"{line}\r\n".encode())
+            reply = owner.recv(4096)
+            assert reply.startswith(code)
+            assert b"tokens/read.token" in reply
+
+
+@pytest.mark.linux
+def test_the_owner_of_a_store_needs_no_token_and_others_do(tmp_path, monkeypatch):
+    access = access_in(tmp_path, admits_owner=True)
     token = access.credentials.tokens[Role.READ]
     with serving(access) as (port, _):
         with connect(port) as owner:
@@ -96,8 +106,7 @@ def test_the_owner_needs_no_token_and_others_do(tmp_path, monkeypatch):
                 assert ask(guest, line) == reply
 
 
-def test_a_large_request_is_read_only_after_auth(tmp_path, monkeypatch):
-    as_guest(monkeypatch)
+def test_a_large_request_is_read_only_after_auth(tmp_path):
     access = access_in(tmp_path, strangers_max=1, stranger_s=600)
     value = b"x" * (2 * READ_BYTES)
     echo = b"*2\r\n$4\r\nECHO\r\n$%d\r\n%s\r\nQUIT\r\n" % (len(value), value)

@@ -39,22 +39,14 @@ def test_a_weak_or_shared_token_is_refused(tmp_path, content):
 
 @pytest.mark.root
 @pytest.mark.parametrize("uid", [0, NOBODY.uid])
-@pytest.mark.parametrize("use", ["tcp", "udp", "unconnected udp"])
-def test_the_kernel_identifies_the_owner(uid, use, monkeypatch):
-    datagram = use != "tcp"
-    kind = socket.SOCK_DGRAM if datagram else socket.SOCK_STREAM
-    with socket.socket(type=kind) as server, socket.socket(type=kind) as client:
+def test_the_kernel_identifies_the_owner(uid, monkeypatch):
+    with socket.create_server((IP, 0)) as server, socket.socket() as client:
         os.fchown(client.fileno(), uid, -1)
-        server.bind((IP, 0))
-        client.bind((IP, 0))
-        if not datagram:
-            server.listen()
-        if use != "unconnected udp":
-            client.connect(server.getsockname())
+        client.connect(server.getsockname())
         ends = client.getsockname(), server.getsockname()
-        assert from_owner(*ends, datagram=datagram) == (uid == 0)
+        assert from_owner(*ends) == (uid == 0)
         with monkeypatch.context() as other_system:
             other_system.setattr("underlay.security.owner.LINUX", False)
-            assert not from_owner(*ends, datagram=datagram)
+            assert not from_owner(*ends)
         client.close()
-        assert not from_owner(*ends, datagram=datagram)
+        assert not from_owner(*ends)

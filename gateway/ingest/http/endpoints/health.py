@@ -6,11 +6,11 @@ import asyncio
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
-from fastapi import FastAPI, Response
+from fastapi import FastAPI, Request, Response
 
 from gateway.devices.values import value_of
 from gateway.host_report import FetchReports, Reports
-from gateway.ingest.http.clients.node_client import NodeClient, NodeUnavailable
+from gateway.ingest.http.clients.node_client import NodeClient, NodeError, NodeUnavailable
 from gateway.ingest.http.errors import Problem, json_response
 from gateway.messages import (
     WHERE_DISK,
@@ -29,6 +29,7 @@ READY_S_MAX = 0.9
 
 def add_health(app: FastAPI, node: NodeClient, host_reports: FetchReports | None = None) -> None:
     """Register the monitoring endpoints. Only a service has `host_reports`."""
+    shared_check: asyncio.Task[Problem | None] | None = None
 
     @app.get("/healthz")
     async def healthy() -> Response:
@@ -36,15 +37,19 @@ def add_health(app: FastAPI, node: NodeClient, host_reports: FetchReports | None
         return json_response({"status": "ok"})
 
     @app.get("/readyz")
-    async def ready() -> Response:
+    async def ready(request: Request) -> Response:
         """Check that the disk has space, the broker is connected, and each storage group can store data."""
-        try:
-            health: HealthState = await asyncio.wait_for(node.ask(HealthCheck()), READY_S_MAX)
-        except TimeoutError as error:
-            raise NodeUnavailable("the gateway is overloaded") from error
-        if health.problems:
-            where = WHERE_DISK if health.disk_full else ""
-            raise Problem(503, "; ".join(health.problems), where=where, retry_after_s=1.0)
+        nonlocal shared_check
+        if request.state.principal is not None:
+            problem = await _readiness_problem(node)
+            if problem:
+                raise problem
+        else:
+            # Clients without a token share one check, so that they cannot use up the node's pending requests.
+            if shared_check is None or shared_check.done():
+                shared_check = asyncio.create_task(_readiness_problem(node))
+            if await asyncio.shield(shared_check):
+                raise Problem(503, "not ready; send a token to see why", retry_after_s=1.0)
         return json_response({"status": "ok"})
 
     @app.get("/metrics")
@@ -61,6 +66,19 @@ def add_health(app: FastAPI, node: NodeClient, host_reports: FetchReports | None
         if host_reports is not None:
             lines += _host_metrics(await host_reports())
         return Response("\n".join(lines) + "\n", media_type="text/plain; version=0.0.4; charset=utf-8")
+
+
+async def _readiness_problem(node: NodeClient) -> Problem | None:
+    try:
+        health: HealthState = await asyncio.wait_for(node.ask(HealthCheck()), READY_S_MAX)
+    except TimeoutError:
+        return Problem(503, "the gateway is overloaded", retry_after_s=1.0)
+    except (NodeError, NodeUnavailable) as error:
+        return Problem(503, str(error), retry_after_s=1.0)
+    if not health.problems:
+        return None
+    where = WHERE_DISK if health.disk_full else ""
+    return Problem(503, "; ".join(health.problems), where=where, retry_after_s=1.0)
 
 
 def reading_metrics(devices: Sequence[DeviceState], unix_now: float) -> Iterator[str]:

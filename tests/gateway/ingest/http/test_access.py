@@ -1,4 +1,4 @@
-"""A service's HTTP port: roles, TLS, the owner rule, bounds on strangers, and the commands' client."""
+"""A service's HTTP port: roles, TLS, bounds on strangers, and the commands' client."""
 
 import asyncio
 import re
@@ -13,7 +13,7 @@ from fastapi import Response
 from gateway.api_client import ApiClient, ApiError
 from gateway.ingest.http.app import make_app
 from gateway.ingest.http.server import HttpBinding, HttpConfig
-from tests.underlay.security.ports import IP, access_in, as_guest, connect, read_to_end, running
+from tests.underlay.security.ports import IP, access_in, connect, read_to_end, running
 from underlay.errors import InputError
 from underlay.security.access import check_own_certificate
 from underlay.security.credentials import Credentials, Role, hash_token
@@ -36,9 +36,9 @@ def status(connection, token="", host=IP):
 
 
 def expected_clients(method, path):
-    if path == "/" or path.startswith("/dashboard/"):
+    if path in ("/", "/healthz", "/readyz") or path.startswith("/dashboard/"):
         return {*Role, "device", "missing", "wrong"}
-    if path in ("/healthz", "/readyz", "/openapi.json", ACCESS):
+    if path in ("/openapi.json", ACCESS):
         return {*Role, "device"}
     if re.match(r"/api/v1/(jobs|splits|faults|imports|retention|deletions|device-tokens|unlisted)", path):
         return {Role.ADMIN}
@@ -71,31 +71,19 @@ def test_every_route_admits_exactly_its_roles(tmp_path):
             asyncio.run(check(route, method))
 
 
-@pytest.mark.linux
-def test_only_the_owner_needs_no_token_and_only_loopback_no_tls(tmp_path, monkeypatch):
+def test_the_owner_needs_a_token_and_only_loopback_no_tls(tmp_path, monkeypatch):
     access = access_in(tmp_path)
     token = access.credentials.tokens[Role.READ]
     with serving(access) as port:
         with connect(port) as owner:
-            assert (status(owner), status(owner, "wrong"), status(owner, host="site.example")) == (
-                200,
-                401,
-                403,
-            )
-        as_guest(monkeypatch)
-        with connect(port) as guest:
-            assert (status(guest, token), status(guest), status(guest, host="a/dashboard/")) == (
-                200,
-                401,
-                401,
-            )
+            assert (status(owner, token), status(owner), status(owner, "wrong")) == (200, 401, 401)
+            assert status(owner, host="a/dashboard/") == 401
         monkeypatch.setattr("underlay.hosting.secure_listener.is_loopback", lambda ip: False)
         with connect(port) as plain, connect(port, access) as secure:
             assert (status(plain, token), status(secure), status(secure, token)) == (400, 401, 200)
 
 
-def test_strangers_displace_only_strangers_of_the_busiest_address(tmp_path, monkeypatch):
-    as_guest(monkeypatch)
+def test_strangers_displace_only_strangers_of_the_busiest_address(tmp_path):
     access = access_in(tmp_path, strangers_max=4, stranger_s=600)
     token = access.credentials.tokens[Role.READ]
     with serving(access, connections_max=2) as port, ExitStack() as stack:
@@ -109,8 +97,7 @@ def test_strangers_displace_only_strangers_of_the_busiest_address(tmp_path, monk
         assert (status(client, token), status(slow, token)) == (200, 200)
 
 
-def test_strangers_run_out_of_time(tmp_path, monkeypatch):
-    as_guest(monkeypatch)
+def test_strangers_run_out_of_time(tmp_path):
     with serving(access_in(tmp_path, stranger_s=0.05), request_s=600) as port:
         for beginning in (b"", b"\x16\x03", b"GET /"):
             with connect(port) as stranger:
@@ -128,7 +115,8 @@ def test_the_users_certificate_is_served_by_name(tmp_path):
         connect(port, own, name="birds.test") as named,
         connect(port, access) as by_ip,
     ):
-        assert (status(named), status(by_ip)) == (200, 200)
+        token = access.credentials.tokens[Role.READ]
+        assert (status(named, token), status(by_ip, token)) == (200, 200)
     access_in(tmp_path / "own", days=-1)
     with pytest.raises(InputError, match="expired"):
         check_own_certificate(*access.own_certificate)
@@ -155,7 +143,6 @@ def test_the_client_skips_dead_and_unverified_gateways(tmp_path):
 def test_plain_text_beyond_loopback_needs_the_setting_and_a_device(tmp_path, monkeypatch, plain_text):
     access = access_in(tmp_path, plain_text=plain_text)
     access.credentials.devices.update({hash_token(b"own"): "cam1"})
-    as_guest(monkeypatch)
     monkeypatch.setattr("underlay.hosting.secure_listener.is_loopback", lambda ip: False)
     with serving(access) as port, connect(port) as plain, connect(port, access) as secure:
         assert status(secure, access.credentials.tokens[Role.ADMIN]) == 200

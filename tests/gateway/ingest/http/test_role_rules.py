@@ -60,10 +60,10 @@ def test_only_the_exact_bearer_token_proves_a_role(header, token, expected):
 
 @pytest.mark.parametrize(
     ("is_owner", "token", "expected"),
-    [(True, "", "admin"), (True, "r", "read"), (True, "wrong", 401), (False, "", 401), (False, "r", "read")],
+    [(True, "", 401), (True, "r", "read"), (True, "wrong", 401), (False, "", 401), (False, "r", "read")],
 )
-def test_a_service_trusts_its_listener_and_a_token_overrides_that(is_owner, token, expected):
-    peer, headers = Peer(is_owner, on_authenticated=Mock()), {"Authorization": f"Bearer {token}"}
+def test_a_service_trusts_only_tokens(is_owner, token, expected):
+    peer, headers = Peer(Mock(), is_owner=is_owner), {"Authorization": f"Bearer {token}"}
     assert role_or_status("127.0.0.1", headers, credentials=SERVICE, peer=peer) == expected
     assert peer.on_authenticated.called == (expected != 401)
 
@@ -99,7 +99,6 @@ def test_foreign_hosts_and_origins_need_the_token(headers, expected):
 OWNERS = {
     "of a live network": {},
     "of a simulated network": {"peer": Peer(is_owner=True, on_authenticated=Mock())},
-    "of a service": {"peer": Peer(is_owner=True, on_authenticated=Mock()), "credentials": SERVICE},
 }
 PROXY_HEADERS = [
     "Forwarded",
@@ -150,15 +149,15 @@ def test_only_the_dashboards_pages_are_open_to_all(path, is_open):
     assert role_or_status(FAR, path=path) == (404 if is_open else 401)
 
 
-def ask_with_password(method, path, password, headers=None, *, is_exposed=False, is_owner=False):
-    """Send a Basic password, by default as a stranger. The routes do nothing."""
+def ask_with_password(method, path, password, headers=None, *, is_exposed=False):
+    """Send a Basic password to a service. The routes do nothing."""
     app = FastAPI(openapi_url=None)
     add_auth(app, "", frozenset(), Credentials({Role.READ: "r", Role.INGEST: "i:1", Role.ADMIN: "secret"}))
     for route in ("observations", "topics/{topic:path}", "jobs", "devices/{device}/offers"):
         app.post(f"/api/v1/{route}")(lambda: None)
 
     async def behind_listener(scope, receive, send):
-        await app(scope | {"state": {"peer": Peer(is_owner, Mock(), is_exposed=is_exposed)}}, receive, send)
+        await app(scope | {"state": {"peer": Peer(is_exposed=is_exposed)}}, receive, send)
 
     async def ask():
         transport = httpx.ASGITransport(behind_listener)
@@ -201,23 +200,12 @@ def test_another_site_cannot_post_with_a_remembered_password(headers, status):
     assert "Basic" not in response.headers.get("www-authenticate", "")
 
 
+@pytest.mark.parametrize("password", ["", "wrong"])
 @pytest.mark.parametrize(
-    ("headers", "password", "status"),
-    [
-        ({}, "", 200),
-        ({}, "wrong", 401),
-        ({}, "r", 403),
-        ({"Via": "1.1 proxy"}, "", 401),
-        ({"Via": "1.1 proxy"}, "wrong", 401),
-        ({"Via": "1.1 proxy"}, "i:1", 200),
-    ],
-    ids=str,
+    ("path", "role"), [("observations", "ingest"), ("jobs", "admin"), ("nothing", "read")]
 )
-def test_the_owners_password_is_checked_like_a_bearer_token(headers, password, status):
-    response = ask_with_password(
-        "POST", "observations", password, {"Host": "localhost"} | headers, is_owner=True
-    )
-    assert response.status_code == status
+def test_a_refusal_names_the_file_of_the_token_that_the_route_needs(path, role, password):
+    assert f" tokens/{role}.token " in ask_with_password("POST", path, password).json()["problem"]
 
 
 def test_only_the_routes_for_readings_ask_for_a_password():
