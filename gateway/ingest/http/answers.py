@@ -132,6 +132,7 @@ class Chart(msgspec.Struct):
 
     `points` are pairs of time and value: every reading, or each interval's mean if `sampled`.
     `states` is empty unless all values are states. `fields` are the choices for the parameter `field`.
+    `breaks` are where a line must end, as at a failed reading: the next point's index, and the time.
     """
 
     points: list[tuple[float, float]]
@@ -143,6 +144,7 @@ class Chart(msgspec.Struct):
     states: list[ChartState]
     fields: list[str]
     omitted: int
+    breaks: list[tuple[int, float]] = []
 
 
 class LatestReading(msgspec.Struct):
