@@ -202,9 +202,10 @@ def _problems(a: DeviceState, b: DeviceState) -> tuple[DeviceProblem, ...]:
 def _has_ended(problem: DeviceProblem, elsewhere: DeviceState) -> bool:
     if not problem.kind:
         return elsewhere.last_reading is not None and elsewhere.last_reading > problem.at
+    # The other gateway may have found an unjudged reading in the store, and estimated a later arrival.
+    others = (latest for latest in elsewhere.latest if latest.id != problem.reading_id)
     return any(
-        latest.kind == problem.kind and latest.has_value and latest.t_kept > problem.at
-        for latest in elsewhere.latest
+        latest.kind == problem.kind and latest.has_value and latest.t_kept > problem.at for latest in others
     )
 
 

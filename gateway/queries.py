@@ -23,6 +23,7 @@ from gateway.messages import (
     Ask,
     Clocks,
     ConfirmLatest,
+    DeadLetter,
     DeadLetters,
     DestinationState,
     DestinationStates,
@@ -118,7 +119,7 @@ class QueryHandler:
     def _rows(self, question: MergedQuestion, alone: bool, respond: Respond, ctx: Context) -> None:
         def on_rows(ctx: Context, rows: tuple[Any, ...]) -> None:
             if isinstance(question, Devices):
-                rows = judge(rows, self._recent_s)
+                rows = judge(rows, self._recent_s, self._is_imported)
             respond(ctx, rows, "")
 
         if alone:
@@ -138,11 +139,19 @@ class QueryHandler:
             case DestinationStates():
                 return tuple(_destination(writer, ctx) for writer in self._writers.values())
             case DeadLetters():
-                return self._dead_letters.newest(ctx.store, question)
+                letters = self._dead_letters.newest(ctx.store, question)
+                if question.one_per_sender:  # The dashboard lists senders, and not those that are gone.
+                    return tuple(letter for letter in letters if not self._is_of_gone_device(ctx, letter))
+                return letters
             case Clocks():
                 return (self._clock.state(ctx),)
             case IgnoredTopics():
                 return self._log.ignored_topics()
+
+    def _is_of_gone_device(self, ctx: Context, letter: DeadLetter) -> bool:
+        return bool(letter.device) and self._registry.is_gone(
+            letter.device, letter.at, ctx.now, self._recent_s
+        )
 
     def _confirm_latest(self, device: str, respond: Respond, ctx: Context) -> None:
         problem = ""

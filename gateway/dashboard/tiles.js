@@ -60,6 +60,7 @@ function stateText(device, state) {
   if (device.last_heard === null) return "nothing heard yet";
   if (device.state === "silent") return `silent for ${duration(secondsSince(device.last_reading ?? device.last_heard, state))}`;
   if (inTrouble(device)) return TROUBLES[device.state];
+  if (device.state === "imported") return "imported, no live readings";
   const heard = `heard ${duration(secondsSince(device.last_heard, state))} ago`;
   return standing(device) === "up" ? `working, ${heard}` : heard;
 }
@@ -82,7 +83,7 @@ function show(part, device, state) {
   const picture = latestPicture(device);
   part.thumbnail.show(picture?.object_key ?? null);
   const heardAge = secondsSince(device.last_heard, state);
-  const isOld = (latest) => inTrouble(device) || latest.age_s > heardAge + OLD_S;
+  const isOld = (latest) => inTrouble(device) || device.state === "imported" || latest.age_s > heardAge + OLD_S;
   // The thumbnail stands for its kind, unless it needs an age.
   const values = device.latest.filter((latest) => latest !== picture || isOld(latest));
   if (values.length > VALUES_MAX) values.sort((a, b) => isUpkeep(a) - isUpkeep(b));

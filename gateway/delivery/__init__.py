@@ -10,5 +10,5 @@ takes batches from one spool and gives them to a driver in `destinations`.
 - How is a reading stored among imported and packed ones? `device_write`.
 - Which value of a reading is shown, and which does a route's condition see? `reading_values`.
 - Where does rejected input go? `dead_letters`, and `dead_letter_table` for the newest of each sender.
-- When does a route with `on_change` alert? `condition_changes`.
+- When does an alert report a change, or that it cannot judge? `condition_changes`.
 """

@@ -1,4 +1,4 @@
-"""Finds the readings with which a route's condition begins or ceases to hold, for `on_change`.
+"""Finds the readings with which an alert's condition begins or ceases to hold, or cannot be judged any more.
 
 A device may send each reading to another gateway, so the state is in the store. Each route and series has a
 *mark* there, at `alert:{device}:kind:route`. It says whether the condition held for the newest reading, and
@@ -9,6 +9,9 @@ queue to the mark with a compare-and-set, so only one gateway can find a given c
 before it learns that its write succeeded, and another may write the mark meanwhile. So the mark also keeps a
 *receipt* of each gateway's last write, which names the readings that were changes. A gateway reports what its
 receipt says, and removes those readings from its queue in the same handler. Each change is reported once.
+
+A reading that cannot be judged leaves the condition as it was. The first of them counts as a change too, and
+the mark then notes that the webhook was told. An alert without `on_change` has a mark only for this.
 """
 
 from __future__ import annotations
@@ -22,8 +25,9 @@ from itertools import islice
 import msgspec
 
 from edge.observation import Observation
-from gateway.delivery.destinations.webhook_messages import condition_change
+from gateway.delivery.destinations.webhook_messages import condition_change, unjudged_notice
 from gateway.delivery.routing.routes import Route
+from gateway.delivery.routing.verdicts import Verdict
 from gateway.delivery.writer import RETRY_S
 from gateway.observations.times import SKEW_S_MAX, future_begins_s
 from gateway.storage.script import ROUTE_BY_KEY, Script, read_range, run_script
@@ -34,6 +38,10 @@ from underlay.store import prefix_end
 APPLY_CHANGES: Timer = "apply-condition-changes"
 MARK_EXPIRY_S = 30 * 86_400
 """Removes the marks of routes and devices that are gone."""
+RECOVERY_S = 3600.0
+"""How long an alert must judge all readings before it reports again that it cannot, unless it has reported a
+change. Otherwise a sensor that fails now and then would send a message each time.
+"""
 QUEUED_MAX = 100_000
 _SERIES_AT_ONCE = 4
 _BATCH_MAX = 256
@@ -54,6 +62,7 @@ class _Judged(msgspec.Struct, array_like=True, frozen=True):
     """Orders the readings of a series as `gateway.devices.registry` does. The second part is `t_event`."""
     fingerprint: bytes
     holds: bool
+    is_unjudged: bool = False
 
 
 class _Receipt(msgspec.Struct, array_like=True):
@@ -69,13 +78,17 @@ class _Mark(msgspec.Struct, array_like=True):
     """The fingerprints of the readings with that rank. A clock with whole seconds gives several."""
     receipts: dict[str, _Receipt] = {}
     """By gateway."""
+    unjudged_rank: tuple[float, float] = (0.0, 0.0)
+    """That of the newest reading that could not be judged. Releases up to 0.11.0 drop this and the next."""
+    has_told: bool = False
+    """Whether the webhook was told that the alert cannot judge, and need not be told again."""
 
 
 class ConditionChanges:
-    """Tracks the conditions of all routes with `on_change`. It runs inside the gateway node.
+    """Tracks the conditions of all alerts. It runs inside the gateway node.
 
     Args:
-        report: takes a route and the `condition_change` to send to its webhook.
+        report: takes a route and the message to send to its webhook.
     """
 
     def __init__(
@@ -86,7 +99,7 @@ class ConditionChanges:
     ) -> None:
         self._client = client
         self._report = report
-        self._routes = {route.name: route for route in routes if route.on_change}
+        self._routes = {route.name: route for route in routes}
         self._identities = {name: _identity(route) for name, route in self._routes.items()}
         self._queues: dict[bytes, deque[_Judged]] = {}
         """By the key of their mark. Each of these keys is either in `_ready` or being applied."""
@@ -111,7 +124,7 @@ class ConditionChanges:
         self.run(ctx)
 
     def add(
-        self, ctx: Context, route: Route, reading: Observation, fingerprint: bytes, *, holds: bool
+        self, ctx: Context, route: Route, reading: Observation, fingerprint: bytes, verdict: Verdict
     ) -> bool:
         """Queue a new live reading. Return False if the queue is full."""
         if self._queued >= QUEUED_MAX:
@@ -128,9 +141,13 @@ class ConditionChanges:
             mark_key=_marks_of(reading.id.device, reading.kind) + identity.encode(),
             rank=(rank_s, reading.t_event),
             fingerprint=fingerprint,
-            holds=holds,
+            holds=verdict.holds and route.on_change,
+            is_unjudged=bool(verdict.doubt),
         )
-        message = condition_change(reading, route.condition_text, holds=holds)
+        if verdict.doubt:
+            message = unjudged_notice(reading, route.condition_text, verdict.doubt)
+        else:
+            message = condition_change(reading, route.condition_text, holds=verdict.holds)
         ctx.store.put(_row_key(judged), msgspec.msgpack.encode((judged, message)))
         self._enqueue(judged)
         self.run(ctx)
@@ -182,7 +199,9 @@ def forget_conditions(device: str, kind: str, first_ms: int, last_ms: int) -> Sc
     prefix = _marks_of(device, kind)
     marks = yield from read_range(prefix, prefix + b"\xff")
     for key, stored in marks.items():
-        _, t_event = _decode_mark(stored).rank
+        mark = _decode_mark(stored)
+        # A condition that was never judged has no reading of its own.
+        _, t_event = mark.rank if mark.ties else mark.unjudged_rank
         if first_ms - 1 < t_event * 1000 < last_ms + 1:
             yield (b"DEL", key), ROUTE_BY_KEY
 
@@ -198,6 +217,8 @@ def _apply(key: bytes, queue: Sequence[_Judged], gateway: str, future_s: float) 
             return earlier
         if mark.rank[0] > future_s:  # A gateway's clock was ahead. Otherwise all readings would seem late.
             mark.rank = (0.0, 0.0)
+        if mark.unjudged_rank[0] > future_s:
+            mark.unjudged_rank = (0.0, 0.0)
         receipt = _Receipt(last=batch[-1].token, changes=_advance(mark, batch))
         mark.receipts[gateway] = receipt
         unchanged = (b"NX",) if stored is None else (b"IFEQ", stored)
@@ -213,19 +234,39 @@ def _advance(mark: _Mark, batch: list[_Judged]) -> list[int]:
     for judged in batch:
         if judged.rank < mark.rank or judged.fingerprint in mark.ties:
             continue
-        if judged.rank > mark.rank:
-            mark.rank = judged.rank
-            mark.ties = []
-        mark.ties = [*mark.ties, judged.fingerprint][-_TIES_MAX:]
-        if judged.holds != mark.holds:
-            mark.holds = judged.holds
+        is_news = _note_unjudged(mark, judged) if judged.is_unjudged else _note_judged(mark, judged)
+        if is_news:
             changes.append(judged.token)
     return changes
+
+
+def _note_judged(mark: _Mark, judged: _Judged) -> bool:
+    if judged.rank > mark.rank:
+        mark.rank = judged.rank
+        mark.ties = []
+    mark.ties = [*mark.ties, judged.fingerprint][-_TIES_MAX:]
+    has_changed = judged.holds != mark.holds
+    mark.holds = judged.holds
+    since_unjudged_s = judged.rank[0] - mark.unjudged_rank[0]
+    if since_unjudged_s >= RECOVERY_S or (has_changed and since_unjudged_s >= 0):
+        mark.has_told = False
+    return has_changed
+
+
+def _note_unjudged(mark: _Mark, judged: _Judged) -> bool:
+    if judged.rank <= mark.unjudged_rank:
+        return False
+    mark.unjudged_rank = judged.rank
+    is_news = not mark.has_told
+    mark.has_told = True
+    return is_news
 
 
 def _identity(route: Route) -> str:
     """A hash of a route's webhook and condition. A default name would change with the routes' order."""
     encoded = msgspec.json.encode((route.to, sorted(route.where.items())))
+    if not route.on_change:
+        encoded += b"each reading"
     return blake2b(encoded, digest_size=8).hexdigest()
 
 

@@ -6,6 +6,7 @@ of its own for choosing the value: it asks a job's `Record`.
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from typing import Any, NamedTuple
 
 import msgspec
@@ -13,7 +14,7 @@ import msgspec
 from gateway.mapreduce.data.records import Record
 from gateway.mapreduce.inputs.payload_units import stated_unit, value_field
 from gateway.observations.formats.reading import is_temperature
-from gateway.observations.readings import value_candidates
+from gateway.observations.readings import value_candidates, whole_value
 from underlay.data.meaning import base_unit, convert, key_of, plain_names
 
 TEXT_CHARACTERS_MAX = 200
@@ -62,6 +63,11 @@ def candidates_text(payload: bytes) -> str:
     return one_line(", ".join(f"{name} {_value_text(fields[name])}" for name in names if name in fields))
 
 
+def payload_text(payload: bytes) -> str:
+    """The beginning of a payload in JSON."""
+    return one_line(msgspec.json.encode(whole_value(payload)).decode())
+
+
 def one_line(text: str) -> str:
     """Shorten text that comes from a device, and replace its control characters."""
     printable = "".join(character if character.isprintable() else " " for character in text)
@@ -91,6 +97,11 @@ def condition_fields(kind: str, payload: bytes) -> dict[str, Any]:
             aliases["celsius"] = convert(value, temperature_unit, "°C")
     # A real field takes precedence over an alias of the same name.
     return aliases | record.fields
+
+
+def value_names(kind: str) -> Collection[str]:
+    """The names under which `condition_fields` gives a plain number of this kind."""
+    return condition_fields(kind, msgspec.msgpack.encode(0)).keys()
 
 
 def _record(kind: str, payload: bytes) -> Record:

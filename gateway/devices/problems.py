@@ -1,7 +1,8 @@
 """What is wrong with each device's messages, and the one state that follows from it.
 
-A *problem* is the last message of a device and kind that was refused or had no value. The next valid reading
-of that kind ends it. If the message does not tell its kind, any valid reading of the device does.
+A *problem* is the last message of a device and kind that was refused, had no value, or left an alert unable
+to judge. The next valid reading of that kind ends it. If the message does not tell its kind, any valid
+reading of the device does.
 
 Each gateway keeps the problems that it has seen, under `p:<device>/<kind>` on its disk. A device may move
 between gateways, so `judge` takes the merged states of all of them (`gateway.peers`).
@@ -9,12 +10,12 @@ between gateways, so `judge` takes the merged states of all of them (`gateway.pe
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Container, Iterable, Iterator
 
 import msgspec
 from msgspec.structs import replace
 
-from gateway.messages import DeviceProblem, DeviceState
+from gateway.messages import DeviceProblem, DeviceState, StateName
 from underlay.store import Store, prefix_end
 
 PREFIX = b"p:"
@@ -51,6 +52,14 @@ class Problems:
         """Return a device's problems, newest first."""
         return tuple(reversed(self._by_device.get(device, {}).values()))
 
+    def get(self, device: str, kind: str) -> DeviceProblem | None:
+        return self._by_device.get(device, {}).get(kind)
+
+    def is_unjudged(self, device: str, kind: str) -> bool:
+        """Whether the series' problem is a reading that an alert cannot judge."""
+        problem = self.get(device, kind)
+        return problem is not None and bool(problem.reading_id)
+
     def add(self, device: str, problem: DeviceProblem) -> None:
         """Record a problem in place of the previous one of its kind."""
         by_kind = self._by_device.pop(device, {})
@@ -68,7 +77,7 @@ class Problems:
 
     def describe(self, device: str, kind: str, topic: str, message: str) -> None:
         """Add the message to the problem that a failed reading has just caused, if it has caused one."""
-        problem = self._by_device.get(device, {}).get(kind)
+        problem = self.get(device, kind)
         if problem and problem.state == "no-value":
             self.add(device, replace(problem, topic=topic, message=message))
 
@@ -84,18 +93,24 @@ class Problems:
             self._store.delete(_key(device, kind))
 
 
-def judge(devices: Iterable[DeviceState], recent_s: float) -> tuple[DeviceState, ...]:
+def judge(
+    devices: Iterable[DeviceState], recent_s: float, is_imported: Callable[[str], bool] = lambda device: False
+) -> tuple[DeviceState, ...]:
     """Give each device its state and the reason.
 
     A problem that is not repeated within `recent_s` is dropped, unless the device has readings of that kind
     or is silent. Otherwise a single message under a mistyped topic would stay for ever. A routine
-    message is no problem while the device's readings come.
+    message is no problem while the device's readings come. `is_imported` tells whether none came live.
     """
     judged = []
     for device in devices:
         kinds = {latest.kind for latest in device.latest}
         sends_readings = device.last_reading is not None and not device.silent
-        faults = [problem for problem in device.problems if not (problem.is_routine and sends_readings)]
+        faults = [
+            problem
+            for problem in device.problems
+            if not (problem.is_routine and sends_readings) and not _is_one_off(problem, device, kinds)
+        ]
         recent = [problem for problem in faults if device.now - problem.at < recent_s]
         problems = tuple(
             problem for problem in faults if problem in recent or problem.kind in kinds or device.silent
@@ -105,8 +120,18 @@ def judge(devices: Iterable[DeviceState], recent_s: float) -> tuple[DeviceState,
             continue
         # A silent device whose bad messages have stopped too is just silent.
         causes = recent if device.silent else problems
-        judged.append(_with_state(replace(device, problems=problems), causes))
+        # The counters cover a device whose first live reading has only just reached another gateway.
+        is_live = device.kept or device.duplicates or not is_imported(device.name)
+        state: StateName = "working" if is_live else "imported"
+        judged.append(_with_state(replace(device, problems=problems, state=state), causes))
     return tuple(judged)
+
+
+def _is_one_off(problem: DeviceProblem, device: DeviceState, kinds: Container[str]) -> bool:
+    """Whether a refused message had a kind without readings, and the device has gone on without that kind."""
+    if problem.state != "refused" or problem.is_repeated or problem.kind in kinds:
+        return False
+    return device.last_reading is not None and device.last_reading > problem.at
 
 
 def _with_state(device: DeviceState, causes: Iterable[DeviceProblem]) -> DeviceState:

@@ -24,6 +24,7 @@ from msgspec.structs import replace
 
 from edge.intervals import Intervals
 from edge.observation import Observation, ObservationId
+from gateway.delivery.reading_values import payload_text
 from gateway.devices.problems import Problems
 from gateway.devices.values import has_value, summarize, value_of
 from gateway.messages import DeviceProblem, DeviceState, Latest
@@ -40,6 +41,7 @@ from gateway.observations.times import (
 from gateway.observations.validation import NAME, UNNUMBERED_MIN
 from gateway.storage.import_records.tables import REMAINDER_KIND
 from underlay.store import Store, prefix_end
+from underlay.support.bounded import BoundedMap
 
 GAPS_MAX = 1000
 DEVICES_MAX = 10_000
@@ -108,6 +110,8 @@ class Registry:
         self._devices: OrderedDict[str, _DeviceRecord] = OrderedDict()
         """Least recently seen first."""
         self.problems = Problems()
+        self._deleted_s = BoundedMap[str, float](DEVICES_MAX)
+        """When each device was deleted. After a restart, `recovery` finds that in the tier again."""
         self._store: Store | None = None
         self._clock = GatewayClock()
         self._unsaved: dict[tuple[str, str], None] | None = None
@@ -165,7 +169,7 @@ class Registry:
         record = self._heard(device, arrival)
         record.kept += 1
         if is_valid:
-            self._note_reading(record, observation, now)
+            self._note_reading(record, observation, now, is_news=not self._is_backlog(observation))
         reused = sequence < UNNUMBERED_MIN and sequence in record.numbers
         if reused:
             record.reused_numbers += 1
@@ -280,6 +284,7 @@ class Registry:
 
     def forget(self, device: str, before_s: float) -> None:
         """Remove a deleted device, unless the tier has its readings or it was heard after `before_s`."""
+        self._deleted_s.put(device, max(before_s, self._deleted_s.get(device, before_s)))
         for problem in self.problems.of(device):
             if problem.at <= before_s:
                 self.problems.end(device, problem.kind)
@@ -296,7 +301,23 @@ class Registry:
         record = self._heard(observation.id.device, Moment(now))
         record.duplicates += 1
         if has_value(observation):
-            self._note_reading(record, observation, now)
+            self._note_reading(record, observation, now, is_news=False)
+
+    def unjudged(self, observation: Observation, now: float, reason: str) -> None:
+        """Record that an alert cannot judge a reading, unless it is only part of a backlog."""
+        if self._is_backlog(observation):
+            return
+        problem = DeviceProblem(
+            "no-value",
+            observation.kind,
+            self._clock.gateway_s(now),
+            reason,
+            message=payload_text(observation.payload)
+            if len(observation.payload) <= PAYLOAD_BYTES_MAX
+            else "",
+            reading_id=str(observation.id),
+        )
+        self.problems.add(observation.id.device, problem)
 
     def skipped_null(self, null: Observation, now: float) -> bool:
         """Count a null as a failed reading if its series' latest value is a number. True if it counts."""
@@ -307,8 +328,14 @@ class Registry:
 
     def add_problem(self, device: str, problem: DeviceProblem) -> None:
         """Record a problem, unless the name is invalid. The device is listed while it has one."""
-        if NAME.match(device):
-            self.problems.add(device, problem)
+        if not NAME.match(device):
+            return
+        earlier = self.problems.get(device, problem.kind)
+        record = self._devices.get(device)
+        reading_s = self._reading_s(record) if record else None
+        if earlier and reading_s is not None:
+            problem = replace(problem, is_repeated=earlier.is_repeated or earlier.at < reading_s)
+        self.problems.add(device, problem)
 
     def refused(self, device: str, now: float) -> None:
         """Count a dead letter, unless the device name is invalid."""
@@ -316,6 +343,14 @@ class Registry:
             return
         if device in self._devices or len(self._devices) < DEVICES_MAX:
             self._heard(device, Moment(now)).dead_letters += 1
+
+    def is_gone(self, device: str, since_s: float, now: float, recent_s: float) -> bool:
+        """Whether a device was deleted since this gateway time, or has left the list without any reading."""
+        if since_s <= self._deleted_s.get(device, -inf):
+            return True
+        record = self._devices.get(device)
+        has_readings = record is not None and bool(record.entries or record.last_reading)
+        return not has_readings and self._clock.gateway_s(now) - since_s >= recent_s
 
     def entry(self, device: str, kind: str) -> LatestEntry | None:
         """Return the latest observation of a series."""
@@ -338,16 +373,24 @@ class Registry:
             states.append(self._state_of(name, record, now, hide_found=is_suspect(name)))
         return tuple(states)
 
-    def _note_reading(self, record: _DeviceRecord, observation: Observation, now: float) -> None:
+    def _note_reading(
+        self, record: _DeviceRecord, observation: Observation, now: float, *, is_news: bool
+    ) -> None:
         record.readings += 1
         record.last_reading = Moment(now)
-        for kind in (observation.kind, ""):
-            self.problems.end(observation.id.device, kind)
+        device = observation.id.device
+        self.problems.end(device, "")
+        # Alerts ignore retries and late readings, so these do not show that an alert can judge again.
+        if is_news or not self.problems.is_unjudged(device, observation.kind):
+            self.problems.end(device, observation.kind)
+
+    def _is_backlog(self, observation: Observation) -> bool:
+        previous = self.entry(observation.id.device, observation.kind)
+        return previous is not None and observation.t_event < self._rank(previous)[0]
 
     def _note_failure(self, observation: Observation, now: float) -> bool:
         """Record an observation without a value as a problem. False if it is only part of a backlog."""
-        previous = self.entry(observation.id.device, observation.kind)
-        if previous and observation.t_event < self._rank(previous)[0]:
+        if self._is_backlog(observation):
             return False
         at = self._clock.gateway_s(now)
         problem = DeviceProblem("no-value", observation.kind, at, _NO_VALUE)

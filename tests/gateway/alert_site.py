@@ -118,5 +118,8 @@ class Site:
                 self.world.apply(fault(device))
             self.run(for_s)
 
+    def states(self):
+        return {state.name: state.state for state in self.ask(Devices())}
+
     def silence(self):
         return {state.name: state.silent for state in self.ask(Devices())}

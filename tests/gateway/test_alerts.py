@@ -94,6 +94,18 @@ def test_an_imported_logger_raises_no_alert():
     assert (site.texts, site.silence()) == ([], {"nest": False})
 
 
+def test_a_device_is_imported_until_a_live_reading_reaches_any_gateway():
+    site = Site("a", "b")
+    site.world.inject("a/endpoint", ToGateway(Import(0, (Imported(site.reading()),))))
+    site.run(LONG_S)
+    assert site.states() == {"nest": "imported"}
+    site.send("b")
+    assert site.states() == {"nest": "working"}
+    site.run(AFTER_S / 2)
+    site.restart("a", "b")
+    assert site.states() == {"nest": "working"}
+
+
 @pytest.mark.parametrize(("after_s", "texts"), [(6, []), (LONG_S, [SILENT])])
 def test_a_deleted_device_is_forgotten(after_s, texts):
     site = Site("a", "b")

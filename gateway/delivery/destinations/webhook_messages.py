@@ -28,6 +28,7 @@ PAYLOAD_BYTES_MAX = 4096
 NTFY_HEADERS = {"X-Template": "yes", "X-Message": "{{.message}}"}
 _NOTICES = {"$silent": "has gone silent", "$back": "is back"}
 _CHANGE = "$change"
+_UNJUDGED = "$unjudged"
 _MARKDOWN = re.compile(r"[\\*_~`|<\[\]]")
 
 
@@ -40,13 +41,22 @@ class _Change(msgspec.Struct, array_like=True):
     holds: bool
 
 
+class _Unjudged(msgspec.Struct, frozen=True):
+    """An alert that cannot judge a series' readings, and why."""
+
+    kind: str
+    condition: str
+    reason: str
+
+
 def notice(device: str, change: str, unix_s: float) -> Observation:
     """Wrap the news that a device is `silent` or `back`."""
     return Observation(ObservationId(device, 0), f"${change}", t_event=unix_s, t_gen=unix_s, payload=b"")
 
 
 def is_notice(observation: Observation) -> bool:
-    return observation.kind in _NOTICES
+    """Whether a message is about a device or an alert. Such messages are rare, and go before readings."""
+    return observation.kind in (*_NOTICES, _UNJUDGED)
 
 
 def condition_change(reading: Observation, condition: str, *, holds: bool) -> Observation:
@@ -55,12 +65,28 @@ def condition_change(reading: Observation, condition: str, *, holds: bool) -> Ob
     return msgspec.structs.replace(reading, kind=_CHANGE, payload=msgspec.msgpack.encode(change))
 
 
+def unjudged_notice(reading: Observation, condition: str, reason: str) -> Observation:
+    """Wrap the news that this reading does not show whether a condition holds."""
+    payload = msgspec.msgpack.encode(_Unjudged(reading.kind, condition, reason))
+    return msgspec.structs.replace(reading, kind=_UNJUDGED, payload=payload)
+
+
+def unjudged_text(condition: str, reason: str) -> str:
+    return f"cannot judge {one_line(condition)}: {reason}"
+
+
 def message_of(observation: Observation) -> dict[str, Any]:
-    """Return the JSON object for a reading, a `notice` or a `condition_change`."""
-    if is_notice(observation):
+    """Return the JSON object for a reading, or for what a function above has wrapped."""
+    fields: dict[str, Any] = {"device": observation.id.device, "t_event": observation.t_event}
+    if observation.kind in _NOTICES:
         event = observation.kind.removeprefix("$")
         line = f"{observation.id.device} {_NOTICES[observation.kind]}"
-        fields = {"device": observation.id.device, "t_event": observation.t_event}
+    elif observation.kind == _UNJUDGED:
+        alert = msgspec.msgpack.decode(observation.payload, type=_Unjudged)
+        event = "unjudged"
+        line = f"{observation.id.device}: {alert.kind} ({unjudged_text(alert.condition, alert.reason)})"
+        # Receivers may take a message with `kind` for a reading, and one with `condition` for a change.
+        fields["alert"] = msgspec.structs.asdict(alert)
     elif observation.kind == _CHANGE:
         change = msgspec.msgpack.decode(observation.payload, type=_Change)
         event = "reading" if change.holds else "resolved"

@@ -1,5 +1,5 @@
 """Routes observations by kind, device, size, age and value (docs/data/routes.md).
 
 Start with `routes`, which does the matching. `config` and `targets` define and validate a spec's routing and
-destinations. `rate` is the token bucket of a rate limit.
+destinations. `verdicts` judges an alert's condition. `rate` is the token bucket of a rate limit.
 """

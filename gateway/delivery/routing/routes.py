@@ -27,7 +27,7 @@ TABLE = "table"
 """The default destination of dead letters (`gateway.delivery.dead_letters`)."""
 
 URGENT = 101
-"""The priority of notices of silence, above any that a spec can set. See `gateway.delivery.spool`."""
+"""The priority of a webhook's notices, above any that a spec can set. See `gateway.delivery.spool`."""
 
 Overflow = Literal["spool", "block", "drop-oldest"]
 Names = str | tuple[str, ...]
@@ -53,7 +53,7 @@ class Condition(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_de
             return f"is not {self.equals}"
         if self.one_of and value not in self.one_of:
             return f"is not one of {', '.join(map(str, self.one_of))}"
-        if self.below is None and self.above is None:
+        if not self.compares_numbers:
             return ""
         if not _is_number(value):
             return "is not a number"
@@ -65,9 +65,11 @@ class Condition(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_de
 
     def can_judge(self, value: object) -> bool:
         """Whether a value shows if the condition holds. That of a failed reading does not."""
-        if self.below is None and self.above is None:
-            return value is not None
-        return _is_number(value)
+        return _is_number(value) if self.compares_numbers else value is not None
+
+    @property
+    def compares_numbers(self) -> bool:
+        return self.below is not None or self.above is not None
 
     def __str__(self) -> str:
         parts = []
@@ -126,6 +128,11 @@ class Route(
     """For a route to a webhook: alert only when `where` begins or ceases to hold for a device and kind."""
 
     @property
+    def names_kinds(self) -> bool:
+        """Whether `kind` leaves any kind out. Only a pattern such as `*` matches the empty name."""
+        return not _fits(self.kind, "")
+
+    @property
     def condition_text(self) -> str:
         """`where` in words, such as `celsius above 30`."""
         return " and ".join(f"{field} {condition}".strip() for field, condition in self.where.items())
@@ -170,7 +177,7 @@ class Table:
         self.routes = tuple(route for route in routes if route.to not in webhooks)
         self.alerts = tuple(route for route in routes if route.to in webhooks)
         self.notices = tuple(Route(to=name, name=f"{name}:silence", priority=URGENT) for name in webhooks)
-        """One route per webhook for the reports of `gateway.devices.silence`. No observation matches it."""
+        """One route per webhook for notices, such as that of silence. No observation matches it."""
         self.unmatched = Route(to=unmatched, name=UNMATCHED)
         self.dead_letter = Route(to=dead_letter, name=DEAD_LETTER)
         self._names: dict[tuple[str, str], tuple[int, ...]] = {}
@@ -225,29 +232,15 @@ class Table:
                 by_destination.setdefault(route.to, route)
         return tuple(by_destination.values())
 
-    def judge_conditions(
-        self, observation: Observation, size_bytes: int, age_s: float
-    ) -> Iterator[tuple[Route, bool]]:
-        """Yield each alert with `on_change` that selects the observation, and whether its `where` holds.
-
-        An alert is left out if the reading cannot tell, as when it has failed or lacks the field.
-        """
-        if observation.payload == GAP_PAYLOAD:
-            return
-        for route in self.alerts:
-            if not route.on_change or not _has_names(route, observation.kind, observation.id.device):
-                continue
-            if _problem_of_bounds(route, size_bytes, age_s):
-                continue
-            reading = condition_fields(observation.kind, observation.payload)
-            results = [
-                not condition.problem(reading[field])
-                for field, condition in route.where.items()
-                if condition.can_judge(reading.get(field))
-            ]
-            # One condition that fails is enough to tell, even if another cannot be judged.
-            if not all(results) or len(results) == len(route.where):
-                yield route, all(results)
+    def conditional_alerts(self, observation: Observation, size_bytes: int, age_s: float) -> list[Route]:
+        """Return the alerts with a `where` whose other keys select the observation. See `verdicts`."""
+        return [
+            route
+            for route in self.alerts
+            if route.where
+            and _has_names(route, observation.kind, observation.id.device)
+            and not _problem_of_bounds(route, size_bytes, age_s)
+        ]
 
     def explain(self, observation: Observation, size_bytes: int, age_s: float) -> tuple[Step, ...]:
         """Return one step for each route that is tested."""

@@ -15,11 +15,14 @@ from gateway.delivery.condition_changes import ConditionChanges
 from gateway.delivery.confirmation import Admission
 from gateway.delivery.dead_letters import DeadLetterRouter, as_problem
 from gateway.delivery.destinations.upstream import HOPS_MAX
+from gateway.delivery.destinations.webhook_messages import is_notice, unjudged_text
 from gateway.delivery.device_queue import Entry
 from gateway.delivery.routing.routes import DROP, STORE, Counts, Route, Table
+from gateway.delivery.routing.verdicts import ReadingJudge
 from gateway.delivery.spool import Refusal
 from gateway.delivery.writer import Writer
 from gateway.devices.registry import Registry
+from gateway.devices.values import has_value
 from gateway.events import (
     DroppedOldest,
     LimitedRouteMatched,
@@ -123,13 +126,16 @@ class Admitter:
             self._registry.repeated(observation, now)
             return Admission(Decision(observation_id, "duplicate"), fingerprint)
 
-        if self._table.alerts:
-            self._alert(ctx, observation, fingerprint, len(data), now - made_s)
+        doubt = (
+            self._alert(ctx, observation, fingerprint, len(data), now - made_s) if self._table.alerts else ""
+        )
         for_tier = STORE in [route.to for route in routes]
         if not hops and not for_tier:
             ctx.emit(RoutedElsewhere(observation_id, tuple(route.to for route in routes)))
         self._duplicates.add(observation, fingerprint, undated=undated)
         reused = self._registry.kept(observation, len(data), now, made_s, for_tier=for_tier)
+        if doubt:
+            self._registry.unjudged(observation, now, doubt)
         reason = _REUSED if reused else ""
         return Admission(Decision(observation_id, "kept", reason), fingerprint)
 
@@ -150,6 +156,8 @@ class Admitter:
 
     def spool_alert(self, ctx: Context, route: Route, alert: Observation) -> None:
         """Spool an alert, or drop it if there is no room: a dead webhook must not stall ingest."""
+        if is_notice(alert):  # It must not use up the rate or the share that the route has for real alerts.
+            route = next(notices for notices in self._table.notices if notices.to == route.to)
         data = alert.encode()
         self._counters[route.name].matched += 1
         if self._refusal(ctx, (route,), alert.id.device, len(data), ctx.now):
@@ -159,12 +167,32 @@ class Admitter:
 
     def _alert(
         self, ctx: Context, observation: Observation, fingerprint: bytes, size_bytes: int, age_s: float
-    ) -> None:
+    ) -> str:
+        """Give a new reading to the alerts, before the registry has it. Return why one cannot judge it."""
         for route in self._table.match_alerts(observation, size_bytes, age_s):
             self.spool_alert(ctx, route, observation)
-        for route, holds in self._table.judge_conditions(observation, size_bytes, age_s):
-            if not self._changes.add(ctx, route, observation, fingerprint, holds=holds):
+        routes = self._table.conditional_alerts(observation, size_bytes, age_s)
+        if not routes:
+            return ""
+        device, kind = observation.id.device, observation.kind
+        previous = self._registry.entry(device, kind)
+        judge = ReadingJudge(
+            observation,
+            previous.latest.payload if previous else b"",
+            has_failed=not has_value(observation),
+            was_unjudged=self._registry.problems.is_unjudged(device, kind),
+        )
+        doubt = ""
+        for route in routes:
+            verdict = judge.verdict(route)
+            if verdict is None:
+                continue
+            is_queued = self._changes.add(ctx, route, observation, fingerprint, verdict)
+            if route.on_change and not is_queued:
                 self._counters[route.name].dropped += 1
+            if verdict.doubt and not doubt:
+                doubt = f"an alert {unjudged_text(route.condition_text, verdict.doubt)}"
+        return doubt
 
     def _validate(
         self, observation: Observation, size: int, made_s: float, now: float, hops: int

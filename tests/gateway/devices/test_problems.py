@@ -7,6 +7,7 @@ import pytest
 from msgspec.structs import replace
 
 from edge.observation import DEAD_LETTERS, Observation, ObservationId
+from gateway.devices.recovery import tombstone_key
 from gateway.devices.registry import KINDS_MAX
 from gateway.devices.values import has_value
 from gateway.ingest.http.views.state import device_document
@@ -30,10 +31,6 @@ def refuse(site, gateway="a", topic=TOPIC):
     site.run(0.5)
 
 
-def states(site):
-    return {device.name: device.state for device in site.ask(Devices())}
-
-
 def document(site):
     (device,) = site.ask(Devices())
     return device_document(device)
@@ -53,7 +50,7 @@ def test_a_device_is_refused_from_its_first_message_until_a_valid_one():
     site.run(5)
     site.send()
     site.restart("a")
-    assert (states(site), document(site)["problems"]) == ({"nest": "working"}, ())
+    assert (site.states(), document(site)["problems"]) == ({"nest": "working"}, ())
 
 
 def test_a_message_with_other_fields_counts_only_while_no_readings_come():
@@ -66,7 +63,7 @@ def test_a_message_with_other_fields_counts_only_while_no_readings_come():
         subject = subject_of([source], "nest/events/rpc")
         site.world.inject("a/endpoint", ToGateway(refusal_report("mqtt", "", subject, refusal.value, b"")))
         site.run(0.5)
-        return states(site)["nest"]
+        return site.states()["nest"]
 
     assert send_status() == "refused"
     site.send()
@@ -78,9 +75,51 @@ def test_a_message_with_other_fields_counts_only_while_no_readings_come():
 
 def test_a_working_kind_does_not_hide_a_refused_one():
     site = Site("a")
-    refuse(site, topic="birdhouse/nest/humidity")
-    site.send()
+    for _ in range(2):
+        refuse(site, topic="birdhouse/nest/humidity")
+        site.send()
+    site.restart("a")
     assert document(site)["reason"] == "humidity: cut off"
+
+
+def test_a_working_kind_does_not_hide_one_refusal_of_a_kind_with_readings():
+    site = Site("a")
+    site.send()
+    refuse(site)
+    site.offer("a", replace(site.reading(), kind="battery"))
+    assert site.states() == {"nest": "refused"}
+
+
+@pytest.mark.parametrize("gateway", "ab")
+def test_the_next_reading_ends_the_refusal_of_a_mistyped_kind(gateway):
+    site = Site("a", "b")
+    site.send()
+    for _ in range(2):
+        refuse(site, topic="birdhouse/nest/temprature")
+    assert site.states() == {"nest": "refused"}
+    site.send(gateway)
+    assert (site.states(), document(site)["problems"]) == ({"nest": "working"}, ())
+
+
+def test_the_dashboard_lists_no_dead_letters_of_a_device_that_is_gone():
+    site = Site("a")
+
+    def senders():
+        return sorted(letter.source for letter in site.ask(DeadLetters(one_per_sender=True)))
+
+    site.send(device="pond")
+    for topic in ("birdhouse/pond/level", "birdhouse/pnod/level", "birdhouse/old/level", "garden"):
+        refuse(site, topic=topic)
+    site.do(b"SET", tombstone_key("old", site.world.now), b"")
+    site.run(AFTER_S / 4)
+    assert senders() == ["garden", "pnod", "pond"]
+    site.restart("a")
+    site.run(AFTER_S / 4)
+    assert senders() == ["garden", "pnod", "pond"]
+    site.run(AFTER_S)
+    assert (senders(), len(site.ask(DeadLetters()))) == (["garden", "pond"], 4)
+    refuse(site, topic="birdhouse/old/level")
+    assert senders() == ["garden", "old", "pond"]
 
 
 def test_a_readable_message_ends_the_problem_of_its_topic_whatever_its_kinds():
@@ -90,7 +129,7 @@ def test_a_readable_message_ends_the_problem_of_its_topic_whatever_its_kinds():
         "a/endpoint", ToGateway(Offered(0, "http", (site.reading(),), Subject("nest", "senml")))
     )
     site.run(0.5)
-    assert states(site) == {"nest": "working"}
+    assert site.states() == {"nest": "working"}
 
 
 def test_a_single_message_under_a_mistyped_topic_is_forgotten():
@@ -100,21 +139,21 @@ def test_a_single_message_under_a_mistyped_topic_is_forgotten():
     for _ in range(3):
         site.run(AFTER_S / 2)
         site.send()
-    assert states(site) == {"nest": "working"}
+    assert site.states() == {"nest": "working"}
 
 
 def test_the_state_follows_a_device_between_gateways():
     site = Site("a", "b")
     site.send("a")
     refuse(site, "b")
-    assert states(site) == {"nest": "refused"}
+    assert site.states() == {"nest": "refused"}
     site.send("a")
-    assert states(site) == {"nest": "working"}
+    assert site.states() == {"nest": "working"}
 
 
 @pytest.mark.parametrize("failed", [GAP_FIELDS, None, {"value": None, "battery": 90}], ids=str)
 def test_only_a_valid_reading_ends_silence(failed):
-    site = Site("a", "b")
+    site = Site("a", "b", routes=())
     site.send()
     last_reading = document(site)["last_reading"]
     for _ in range(15):
@@ -126,10 +165,10 @@ def test_only_a_valid_reading_ends_silence(failed):
     assert device["last_reading"] == pytest.approx(last_reading)
     assert site.texts == ["nest has gone silent"]
     site.run(LONG_S)
-    assert states(site) == {"nest": "silent"}
+    assert site.states() == {"nest": "silent"}
     site.send("b")
     site.run(AFTER_S / 2)
-    assert (states(site), site.texts[1:]) == ({"nest": "working"}, ["nest is back"])
+    assert (site.states(), site.texts[1:]) == ({"nest": "working"}, ["nest is back"])
 
 
 def test_an_old_failure_in_a_backlog_is_no_problem():
@@ -138,7 +177,7 @@ def test_an_old_failure_in_a_backlog_is_no_problem():
     site.run(1)
     site.send()
     site.offer("a", old)
-    assert states(site) == {"nest": "working"}
+    assert site.states() == {"nest": "working"}
 
 
 def test_each_kind_has_its_own_age():
