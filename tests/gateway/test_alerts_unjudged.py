@@ -95,6 +95,12 @@ def test_a_route_for_any_kind_passes_over_other_series(where, kind, values, rout
     assert (site.texts, site.states()) == ([], {"nest": "working"})
 
 
+def test_nan_is_not_a_value_that_differs():
+    site = site_of("a", routes=(replace(HOT, where={"leak": Condition(equals=1)}),))
+    send_all(site, "temperature", [{"value": 5, "leak": leak} for leak in (1, float("nan"))])
+    assert [text.partition("(")[2].split()[0] for text in site.texts] == ["alert:", "cannot"]
+
+
 def test_one_condition_that_fails_is_enough_to_judge():
     site = site_of("a", routes=(replace(HOT, where={"co2": ABOVE, "celsius": ABOVE}),))
     site.send(value=20)

@@ -65,7 +65,9 @@ class Condition(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_de
 
     def can_judge(self, value: object) -> bool:
         """Whether a value shows if the condition holds. That of a failed reading does not."""
-        return _is_number(value) if self.compares_numbers else value is not None
+        if self.compares_numbers or isinstance(value, float):
+            return _is_number(value)
+        return value is not None
 
     @property
     def compares_numbers(self) -> bool:

@@ -139,6 +139,16 @@ class Admitter:
         reason = _REUSED if reused else ""
         return Admission(Decision(observation_id, "kept", reason), fingerprint)
 
+    def note_null(self, ctx: Context, null: Observation) -> bool:
+        """Count a skipped null as a failed reading, if its series has numbers. True if it counts."""
+        if not self._registry.skipped_null(null, ctx.now):
+            return False
+        age_s = ctx.now - on_gateway_clock(null.t_gen, ctx.now, ctx.unix_now)
+        doubt = self._alert(ctx, null, null.exact_fingerprint(), len(null.encode()), age_s)
+        if doubt:
+            self._registry.unjudged(null, ctx.now, doubt)
+        return True
+
     def routes(self, ctx: Context, blank: Observation, payload_bytes: int) -> tuple[Route, ...]:
         """The routes of an observation whose payload has not arrived yet."""
         age_s = ctx.now - on_gateway_clock(blank.t_gen, ctx.now, ctx.unix_now)
