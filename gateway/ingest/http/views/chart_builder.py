@@ -4,11 +4,13 @@ The extent of the readings is only known at the end. So an interval lasts a day 
 neighbours are merged whenever there would be too many. Sums are exact. The chart therefore does not depend
 on how the readings were grouped into pages and blocks.
 
-Units and states are kept apart until the end too, when it is known which of them occur.
+Units and states are kept apart until the end too, when it is known which of them occur. A reading whose
+label is not drawn, such as a failed one, becomes a *break*: the line ends there.
 """
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
@@ -70,7 +72,7 @@ class ChartBuilder:
                 label = self._other_words[0]
         self._first_s = min(self._first_s, float(rows.times_s.min()))
         self._last_s[label] = max(self._last_s.get(label, -inf), float(rows.times_s.max()))
-        if sum(not known.state for known in self._last_s) > UNITS_MAX:
+        if sum(bool(known.unit) for known in self._last_s) > UNITS_MAX:
             raise Problem(422, f"these readings have more than {UNITS_MAX} units; chart a shorter range")
         self._batch[label].append(rows._replace(values=rows.values + 0.0))  # turns -0.0 into 0.0
         self._count += len(rows.values)
@@ -85,9 +87,10 @@ class ChartBuilder:
         """Return the chart. `stored_count` also counts the readings that have nothing to draw."""
         scale = Scale(self._last_s)
         is_reduced = self._count > POINTS_MAX
-        points = [] if is_reduced else self._points(scale)
+        points, breaks = ([], {}) if is_reduced else self._points_and_breaks(scale)
         self._sum_batch()
         merged = defaultdict[int, _Summary](_Summary)
+        undrawn = defaultdict[int, _Summary](_Summary)
         unitless_count = 0
         for (label, number), summary in self._summaries.items():
             if scale.has(label):
@@ -96,9 +99,12 @@ class ChartBuilder:
                 merged[number].merge(summary)
                 if scale.unit and not label.unit:
                     unitless_count += summary.count
+            else:
+                undrawn[number].merge(summary)
         intervals = [merged[number].interval() for number in sorted(merged)]
         if is_reduced:
             points = [(interval.first_s, interval.mean) for interval in intervals]
+            breaks = _interval_breaks(merged, undrawn)
         return Chart(
             points=points,
             sampled=is_reduced,
@@ -109,14 +115,23 @@ class ChartBuilder:
             states=scale.states,
             fields=self._fields,
             omitted=stored_count - sum(interval.count for interval in intervals),
+            breaks=list(breaks.items()),
         )
 
-    def _points(self, scale: Scale) -> list[tuple[float, float]]:
-        points = []
-        for label in filter(scale.has, self._batch):
+    def _points_and_breaks(self, scale: Scale) -> tuple[list[tuple[float, float]], dict[int, float]]:
+        """Return the drawn readings, and the time of each break by the index of the next of them."""
+        readings = []
+        for label in self._batch:
             for time_s, rank, value in zip(*(column.tolist() for column in self._rows(label)), strict=True):
-                points.append((time_s, rank, scale.convert(label, value)))
-        return [(time_s, value) for time_s, _, value in sorted(points)]
+                readings.append((time_s, rank, label, value))
+        points: list[tuple[float, float]] = []
+        breaks: dict[int, float] = {}
+        for time_s, _, label, value in sorted(readings):
+            if scale.has(label):
+                points.append((time_s, scale.convert(label, value)))
+            else:
+                breaks.setdefault(len(points), time_s)
+        return points, breaks
 
     def _rows(self, label: Label) -> Rows:
         """Return the batch's readings with this label, sorted by time."""
@@ -178,6 +193,28 @@ class _Summary:
         return ChartInterval(
             self.first_s, last_s, self.count, min=self.low, mean=mean, max=self.high, last=last
         )
+
+
+def _interval_breaks(drawn: dict[int, _Summary], undrawn: dict[int, _Summary]) -> dict[int, float]:
+    """Return the time of each break, by the index of the next drawn interval.
+
+    The order of the readings within an interval is lost, so a line may end early, but never late.
+    """
+    breaks: dict[int, float] = {}
+    numbers = sorted(drawn)
+    for number, failed in sorted(undrawn.items()):
+        index = bisect_left(numbers, number)
+        if number not in drawn:
+            breaks.setdefault(index, failed.first_s)
+            continue
+        valid = drawn[number]
+        valid_last_s, _, _ = valid.last
+        ends_with_failure = failed.last > valid.last
+        if failed.first_s < valid_last_s or not ends_with_failure:
+            breaks.setdefault(index, min(failed.first_s, valid.first_s))
+        if ends_with_failure:
+            breaks[index + 1] = max(failed.first_s, valid_last_s)
+    return breaks
 
 
 def _summarize(rows: Rows, interval_s: float) -> list[_Summary]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from gateway.ingest.http.answers import ChartState
-from gateway.ingest.http.views.chart_values import Label
+from gateway.ingest.http.views.chart_values import BREAK, Label
 from underlay.data.meaning import STATES, base_unit, common_unit, convert
 
 OTHER_WORDS_MAX = 8
@@ -26,7 +26,7 @@ class Scale:
 
     def __init__(self, last_s: Mapping[Label, float]) -> None:
         """`last_s` has the time of each label's latest reading."""
-        labels = sorted(last_s)
+        labels = sorted(last_s.keys() - {BREAK})
         self._units = [label.unit for label in labels if label.unit]
         self.unit = ""
         if self._units:
@@ -44,6 +44,8 @@ class Scale:
             self.states = sorted(ChartState(level, word) for word, level in self._levels.items())
 
     def has(self, label: Label) -> bool:
+        if label.is_break:
+            return False
         if label.state:
             return label.state in self._levels
         return not label.unit or label.unit in self._units

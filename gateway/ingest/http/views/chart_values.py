@@ -1,13 +1,17 @@
-"""Finds what a chart draws of one payload: a number with its unit, or a state."""
+"""Finds what a chart draws of one payload: a number with its unit, a state, or a break in the line."""
 
 from __future__ import annotations
 
-from math import nan
+from math import isfinite, nan
 from typing import Any, NamedTuple
 
+from msgspec.msgpack import encode
+
+from edge.observation import Observation, ObservationId
 from gateway.delivery.reading_values import main_value
+from gateway.devices.values import has_value
 from gateway.mapreduce.inputs.payload_units import unit_in_name
-from gateway.observations.readings import decode_reading, is_unclear
+from gateway.observations.readings import GAP_PAYLOAD, decode_reading, is_unclear
 from underlay.data.meaning import UNIT_NAMES, is_one_of
 
 STATE_CHARACTERS_MAX = 24
@@ -18,10 +22,15 @@ class Label(NamedTuple):
 
     unit: str = ""
     state: str = ""
+    is_break: bool = False
+
+
+BREAK = Label(is_break=True)
+"""The label of a failed reading, and of a value that no chart can draw, such as a long text."""
 
 
 class ChartValue(NamedTuple):
-    """`number` is NaN if there is nothing to draw, and 0 for a state."""
+    """`number` is 0 for a state or a break. It is NaN if the payload says nothing about the chart's field."""
 
     number: float
     label: Label
@@ -34,25 +43,30 @@ def chart_value(kind: str, payload: bytes, field: str) -> ChartValue:
     reading = decode_reading(kind, payload)
     if isinstance(reading, int | float):
         reading = {"value": reading}
-    elif not isinstance(reading, dict):
+    elif not isinstance(reading, dict) or payload == GAP_PAYLOAD:
         reading = {}
-    fields = _drawable_fields(reading)
+    fields = _flattened(reading)
+    drawable = tuple(name for name, value in fields.items() if _is_drawable(name, value))
+    # A chosen field is judged alone, because one sensor of several may fail.
+    judged = encode({"value": fields[field]}) if field and field in fields else payload
+    if not has_value(Observation(ObservationId("", 0), kind, 0.0, 0.0, judged)):
+        return ChartValue(0.0, BREAK, drawable)
+
     # `decode_reading` puts the value's field first.
     value_name = "value" if "value" in reading else next(iter(reading), "")
-    value = fields.get(field or value_name)
-    is_value = field in ("", value_name) and value is not None and _is_clear(kind, reading, value)
-    if is_value:
+    name = field or value_name
+    value = fields.get(name)
+    if name == value_name and value is not None and _is_clear(kind, reading, value):
         unit = main_value(kind, payload).unit
-    elif field:
+    elif field and value is not None:
         unit = unit_in_name(field.rpartition(".")[2])
     else:
-        value, unit = None, ""
-    names = tuple(fields)
-    if state := _state(value):
-        return ChartValue(0.0, Label(state=state), names)
-    if isinstance(value, int | float):
-        return ChartValue(float(value), Label(unit), names)
-    return ChartValue(nan, Label(), names)
+        return ChartValue(nan, Label(), drawable)
+    if name in drawable and _state(value):
+        return ChartValue(0.0, Label(state=_state(value)), drawable)
+    if name in drawable and isfinite(value):
+        return ChartValue(float(value), Label(unit), drawable)
+    return ChartValue(0.0, BREAK, drawable)
 
 
 def _is_clear(kind: str, reading: dict[Any, Any], value: Any) -> bool:
@@ -62,8 +76,8 @@ def _is_clear(kind: str, reading: dict[Any, Any], value: Any) -> bool:
     return not is_unclear(kind, reading)
 
 
-def _drawable_fields(reading: dict[Any, Any]) -> dict[str, Any]:
-    """Return the numbers and states of an object. Those of inner objects have names such as `power.total`."""
+def _flattened(reading: dict[Any, Any]) -> dict[str, Any]:
+    """Return the fields of an object. Those of inner objects have names such as `power.total`."""
     fields = {}
     objects = [("", reading)]
     while objects:
@@ -71,9 +85,15 @@ def _drawable_fields(reading: dict[Any, Any]) -> dict[str, Any]:
         for name, value in inner.items():
             if isinstance(value, dict):
                 objects.append((f"{prefix}{name}.", value))
-            elif isinstance(value, int | float) or (_state(value) and not is_one_of(str(name), UNIT_NAMES)):
+            else:
                 fields[f"{prefix}{name}"] = value
     return fields
+
+
+def _is_drawable(name: str, value: Any) -> bool:
+    if isinstance(value, int | float):
+        return True
+    return bool(_state(value)) and not is_one_of(name.rpartition(".")[2], UNIT_NAMES)
 
 
 def _state(value: Any) -> str:

@@ -93,7 +93,7 @@ async def _decode(payloads: list[bytes], kind: str, field: str) -> list[ChartVal
 
 
 def _add_column(builder: ChartBuilder, rows: Rows, examples: list[ChartValue], codes: Integers) -> None:
-    """Add the rows that have something to draw. `codes` gives each row's example, which stands for many."""
+    """Add the rows that have a value or a break. `codes` gives each row's example, which stands for many."""
     example_numbers = np.array([example.number for example in examples])[codes]
     # A row uses its example's number unless it has its own. If the example has none, neither has the row.
     follows_example = np.isnan(rows.values) | np.isnan(example_numbers)

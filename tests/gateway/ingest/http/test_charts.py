@@ -4,18 +4,20 @@ import asyncio
 import random
 import time
 from fractions import Fraction
-from itertools import groupby
+from itertools import groupby, pairwise
+from math import inf, nan
 from types import SimpleNamespace
 from unittest.mock import Mock
 
 import httpx
 import pytest
-from msgspec.msgpack import encode
+from msgspec.msgpack import decode, encode
 
 from edge.observation import Observation, ObservationId
 from gateway.ingest.http.app import make_app
 from gateway.ingest.http.clients.supervisor_client import NetworkInfo, SupervisorClient
 from gateway.ingest.http.views import chart_builder
+from gateway.observations.readings import GAP_PAYLOAD
 from gateway.storage.large_observations import stored_value
 from gateway.storage.series.codec import encode_blocks
 from gateway.storage.series.reader import read_page
@@ -167,6 +169,68 @@ def test_an_object_with_several_numbers_is_charted_by_field(field, values, unit)
 def test_neither_of_two_states_is_taken_for_the_value(sent):
     entries = entries_of([sent] * 3)
     assert [values_of(chart_of(entries, field=field)) for field in ("", "x", "y")] == [[], [1] * 3, [0] * 3]
+
+
+@pytest.mark.parametrize("valid", [20, {"value": 20, "unit": "C"}, {"value": "open"}, True])
+@pytest.mark.parametrize(
+    "failed",
+    [None, {"value": None}, decode(GAP_PAYLOAD), {"temperature": None, "rssi": -70}, {"value": nan}],
+    ids=["null", "null value", "gap record", "beside another field", "NaN"],
+)
+def test_a_line_breaks_at_the_first_of_each_run_of_failed_readings(valid, failed):
+    chart = chart_of(entries_of([failed, valid, valid, failed, failed, valid, failed]))
+    assert [time_s - MAY_S for time_s, _ in chart["points"]] == [60, 120, 300]
+    assert chart["breaks"] == [[0, MAY_S], [2, MAY_S + 180], [3, MAY_S + 360]]
+    assert "$gap" not in chart["fields"]
+
+
+@pytest.mark.parametrize(
+    ("field", "between", "is_break"),
+    [
+        ("", {"value": "unavailable"}, True),
+        ("", {"value": "the sensor does not answer on the bus"}, True),
+        ("", {"value": 900, "unit": "mV"}, True),
+        ("", {"value": inf}, True),
+        ("", {"value": 21, "x": None}, False),
+        ("", {"uptime": 5, "x": 1, "y": 2}, False),
+        ("x", {"value": 21, "x": None}, True),
+        ("x", decode(GAP_PAYLOAD), True),
+        ("x", {"value": None, "x": 1}, False),
+        ("x", {"y": 2}, False),
+    ],
+)
+def test_only_a_reading_about_the_charted_field_breaks_its_line(field, between, is_break):
+    valid = {"value": 20, "unit": "C", "x": 1}
+    chart = chart_of(entries_of([valid, between, valid]), field=field)
+    assert chart["breaks"] == ([[1, MAY_S + 60]] if is_break else [])
+
+
+@pytest.mark.parametrize("points_max", [0, 10], ids=["intervals", "points"])
+@pytest.mark.parametrize(("sent", "index"), [([True, None], 1), ([None, True], 0)])
+def test_the_stored_order_says_whether_a_failure_ends_a_state_of_its_time(
+    monkeypatch, points_max, sent, index
+):
+    monkeypatch.setattr(chart_builder, "POINTS_MAX", points_max)
+    assert chart_of(entries_of(sent, step_s=0.0))["breaks"] == [[index, MAY_S]]
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_a_reduced_line_crosses_no_failed_reading_and_breaks_nowhere_else(monkeypatch, seed):
+    monkeypatch.setattr(chart_builder, "_BATCH_ROWS", 500)
+    rng = random.Random(seed)
+    values = []
+    while len(values) < 2500:
+        values += [1.5] * rng.randint(1, 60) + [None] * rng.choice([1, 2, 30])
+    failures_s = [MAY_S + 60 * n for n, value in enumerate(values) if value is None]
+    chart = chart_of(entries_of(values))
+    assert chart["sampled"]
+    breaks = dict(chart["breaks"])
+    ends_s = [-inf, *(interval["last_s"] for interval in chart["intervals"]), inf]
+    for index, (previous_s, next_s) in enumerate(pairwise(ends_s)):
+        crossed_s = [time_s for time_s in failures_s if previous_s < time_s < next_s]
+        assert (index in breaks) == bool(crossed_s)
+        if crossed_s:
+            assert previous_s <= breaks[index] <= crossed_s[0]
 
 
 def test_a_stated_unit_belongs_only_to_the_value():
