@@ -201,7 +201,7 @@ export class Jobs {
     const count = byId("job-rows-count");
     const table = byId("job-rows");
     table.replaceChildren();
-    set(byId("job-csv"), "href", csvAddress(job.id));
+    set(byId("job-csv"), "href", csvWithUnits(job));
     set(byId("job-csv"), "download", fileName(job));
     byId("job-csv").hidden = byId("job-again").hidden = true;
     put(count, "Loading the result…");
@@ -223,13 +223,14 @@ export class Jobs {
     if (!hasToken()) return; // a plain link works without a token
     event.preventDefault();
     try {
-      await saveWithToken(csvAddress(this.job.id), fileName(this.job));
+      await saveWithToken(csvWithUnits(this.job), fileName(this.job));
     } catch (error) {
       put(byId("job-answer"), `Could not download the CSV: ${error.message}`);
     }
   }
 }
 
+const csvWithUnits = (job) => `${csvAddress(job.id)}&units=true`;
 const fileName = (job) => `${job.name}-${job.id}.csv`.replaceAll(/[^\w.-]+/g, "-");
 
 function progress(job) {

@@ -446,7 +446,7 @@ def test_a_job_is_submitted_followed_and_its_rows_are_seen(browser: Browser, gat
     browser.wait(_says("job-rows", "<b>cam2"))
     browser.wait(_says("job-rows-count", "2 rows"))
     assert browser.value('document.getElementById("job-csv").href').endswith(
-        "/api/v1/jobs/j1/result?format=csv"
+        "/api/v1/jobs/j1/result?format=csv&units=true"
     )
     assert browser.complaints == []
 

@@ -22,9 +22,10 @@ from gateway.mapreduce.engine.replies import unreachable_problem
 from gateway.mapreduce.inputs.key_ranges import KeyRanges
 from gateway.mapreduce.inputs.splits import BadFile
 from gateway.mapreduce.inputs.stored.long_kinds import imported_full_names
+from gateway.mapreduce.inputs.units import UnitReport
 from gateway.mapreduce.loading.job_input import with_imported
 from gateway.mapreduce.model.job import SOURCE_BYTES_MAX, JobSource, Plain
-from gateway.mapreduce.output.results import Result
+from gateway.mapreduce.output.results import Result, Table
 from gateway.messages import Devices
 from gateway.storage.import_records.catalogue import interval_series_of, tables_of
 from kv.slots import SLOTS
@@ -32,6 +33,7 @@ from kv.slots import SLOTS
 BODY_BYTES_MAX = 2 * SOURCE_BYTES_MAX + 16 * 1024
 RESULT_BYTES_MAX = 64 << 20
 """A larger result must be fetched in parts."""
+_CSV = "text/csv; charset=utf-8"
 
 
 class JobRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -123,7 +125,13 @@ def add_jobs(app: FastAPI, coordinator: JobClient, node: NodeClient, bodies: Bod
         return json_response(await coordinator.cancel(id_))
 
     @app.get("/api/v1/jobs/{id_}/result")
-    async def result(request: Request, id_: str, format: str = "json") -> Response:  # noqa: A002 - the parameter's name
+    async def result(
+        request: Request,
+        id_: str,
+        format: str = "json",  # noqa: A002 - the parameter's name
+        *,
+        units: Annotated[bool, Query(description="Name the units in csv, as in `mean (°C)`.")] = False,
+    ) -> Response:
         """Get the rows in key order as json, ndjson or csv, or the encoded parts as raw."""
         state = await _done(coordinator, id_)
         if format not in ("json", "ndjson", "csv", "raw"):
@@ -133,6 +141,8 @@ def add_jobs(app: FastAPI, coordinator: JobClient, node: NodeClient, bodies: Bod
                 413, f"the result is too large ({state.result_bytes} bytes): fetch /parts/0, /parts/1, ..."
             )
         parts = [await coordinator.part(state, part) for part in range(len(state.chunks))]
+        if units and format == "csv":
+            return Response(_with_units(state.result(parts)).csv(), media_type=_CSV)
         return _formatted(request, state.result(parts), format)
 
     @app.get("/api/v1/jobs/{id_}/parts/{part}")
@@ -190,12 +200,29 @@ async def _done(coordinator: JobClient, job_id: str) -> JobState:
     return state
 
 
+def _with_units(result: Result) -> Table:
+    """Add units to the headings. If the rows differ in unit, add a column with those of each row's kind."""
+    table = result.table()
+    units = result.units
+    report = result.facts.units or UnitReport()
+    units_by_kind = {}
+    for kind in report.kinds:
+        if any(report.units_of(kind)):
+            units_by_kind[kind] = " or ".join(unit or "none" for unit in report.units_of(kind))
+    if units or not units_by_kind or "kind" not in table.columns:
+        headings = tuple(f"{name} ({units[name]})" if name in units else name for name in table.columns)
+        return Table(headings, table.rows, table.keys)
+    kind_at = table.columns.index("kind")
+    rows = tuple((*row, units_by_kind.get(str(row[kind_at]))) for row in table.rows)
+    return Table((*table.columns, "unit of readings"), rows, table.keys)
+
+
 def _formatted(request: Request, result: Result, form: str) -> Response:
     if form == "raw":
         return tagged_response(request, result.data, "application/octet-stream", digest=result.digest)
     table = result.table()
     if form == "csv":
-        return Response(table.csv(), media_type="text/csv; charset=utf-8")
+        return Response(table.csv(), media_type=_CSV)
     if form == "ndjson":
         return Response(table.json_lines(), media_type="application/x-ndjson")
     units = {"units": result.units, "kind_units": result.kind_units}
