@@ -10,8 +10,8 @@ state from `api.js` to each part of `index.html`.
 - What is broken: `trouble.js` and `dead-letters.js`. Before any reading: `first-reading.js`
 - All devices: `tiles.js`. One device: `device.js`
 - Its charts: `readings.js` lists the series, and `series-card.js` shows one. `chart-data.js` loads its chart,
-  and `chart.js` draws it, with `chart-axes.js` and `chart-cursor.js`. `range.js` reads the range from the
-  address, and `range-form.js` changes it
+  `chart-lines.js` decides where its lines end, and `chart.js` draws it, with `chart-axes.js` and
+  `chart-cursor.js`. `range.js` reads the range from the address, and `range-form.js` changes it
 - Pictures: `gallery.js` shows one day, `days.js` finds the days, and `thumbnail.js` and `viewer.js` show one
 - Storage, routes and destinations: `tables.js`, `health.js` and `elections.js`
 - Jobs and events: `jobs.js` with `job-form.js`, and `log.js`

@@ -2,10 +2,11 @@
 
 import { exactText } from "./chart-axes.js";
 import { draw, make, set } from "./dom.js";
-import { counted, dateTime } from "./format.js";
+import { counted, dateTime, rounded } from "./format.js";
 import { chooseTimes } from "./range.js";
 
 const DRAG_PIXELS_MIN = 8;
+const REACH_PIXELS = 12; // from this far away, the pointer still reads a dot or the end of a line
 const DIGITS_MAX = 12; // further digits come from rounding errors
 const KEY_STEPS = { ArrowLeft: -1, ArrowDown: -1, ArrowRight: 1, ArrowUp: 1, PageDown: -20, PageUp: 20, Home: -Infinity, End: Infinity };
 
@@ -76,65 +77,76 @@ export class Cursor {
     return Math.min(this.frame.right, Math.max(this.frame.left, clientX - this.plot.getBoundingClientRect().left));
   }
 
-  // The state that holds at this time, or the nearest number.
+  // The state that holds at this time, or else the nearest sample.
   #indexAt(time) {
     const { samples, states } = this.data;
     const before = Math.max(0, samples.findLastIndex(({ first_s }) => first_s <= time));
     const next = samples[before + 1];
-    const isNextNearer = next && next.first_s - time < time - samples[before].last_s;
-    return isNextNearer && !states.length ? before + 1 : before;
+    const end = states.length ? samples[before].end_s : samples[before].last_s;
+    return next && next.first_s - time < time - end ? before + 1 : before;
+  }
+
+  #isOffTheLine(index, pointerX) {
+    const { samples } = this.data;
+    const start = samples[index - 1]?.isJoined ? samples[index - 1].last_s : samples[index].first_s;
+    return pointerX < this.frame.x(start) - REACH_PIXELS || pointerX > this.frame.x(samples[index].end_s) + REACH_PIXELS;
   }
 
   // Without a cursor, the readout has the extremes of the whole chart.
   #show(index, pointerX) {
     Object.assign(this, { index, pointerX });
     const sample = this.data.samples[index];
-    const [value, detail] = sample ? describeSample(this.data, index) : describeChart(this.data);
+    const isOff = sample && pointerX !== undefined && this.#isOffTheLine(index, pointerX);
+    let [value, detail] = sample ? describeSample(this.data, index) : describeChart(this.data);
+    if (isOff) [value, detail] = ["No value", `at ${dateTime(this.frame.timeAt(pointerX))}`];
     this.readout.replaceChildren(make("b", {}, value), ` ${detail}`);
     set(this.plot, "aria-valuenow", index ?? 0);
     set(this.plot, "aria-valuetext", `${value} ${detail}`);
     if (!sample) return this.mark.replaceChildren();
     const { x, y, top, bottom } = this.frame;
+    const rule = (at) => draw("path", { d: `M${at} ${top}V${bottom}` });
+    if (isOff) return this.mark.replaceChildren(rule(pointerX));
     let [cx, cy] = [x((sample.first_s + sample.last_s) / 2), y(sample.mean)];
-    if (this.data.states.length) {
-      // On a step, the mark follows the pointer.
-      const end = this.data.samples[index + 1]?.first_s ?? this.data.held_until;
-      [cx, cy] = [Math.max(x(sample.first_s), Math.min(pointerX ?? cx, x(end))), y(sample.last)];
-    }
-    this.mark.replaceChildren(draw("path", { d: `M${cx} ${top}V${bottom}` }), draw("circle", { cx, cy, r: 4 }));
+    // On a step, the mark follows the pointer.
+    if (this.data.states.length) [cx, cy] = [Math.max(x(sample.start_s), Math.min(pointerX ?? cx, x(sample.end_s))), y(sample.last)];
+    this.mark.replaceChildren(rule(cx), draw("circle", { cx, cy, r: 4 }));
   }
 }
 
 // Returns the value and the rest of the readout.
 function describeSample(data, index) {
-  const { first_s, last_s, count, min, mean, max, last } = data.samples[index];
+  const { first_s, last_s, end_s, count, min, mean, max, last } = data.samples[index];
   const period = `${dateTime(first_s)} to ${dateTime(last_s)}`;
-  if (count === 1) return [valueText(data, last), `${data.states.length ? "from" : "at"} ${dateTime(first_s)}`];
+  if (count === 1) return [valueText(data, last), periodText(first_s, data.states.length ? end_s : last_s)];
   if (min === max) return [valueText(data, last), `in ${counted(count, "reading")}, ${period}`];
   if (data.states.length) return [`Changing, then ${valueText(data, last)}`, `in ${counted(count, "reading")}, ${period}`];
   // The mean gets three digits of the spread.
   const digits = 3 + Math.ceil(Math.log10(Math.abs(mean) / (max - min)));
-  const rounded = Number(mean.toPrecision(Math.min(DIGITS_MAX, Math.max(3, digits))));
-  return [`${numberText(min)} to ${valueText(data, max)}`, `(mean ${numberText(rounded)}), ${period}`];
+  const shortMean = Number(mean.toPrecision(Math.min(DIGITS_MAX, Math.max(3, digits))));
+  return [`${numberText(data, min)} to ${valueText(data, max)}`, `(mean ${numberText(data, shortMean)}), ${period}`];
 }
 
+// The times are those of the line. The chart's whole range would claim times that have no reading.
 function describeChart(data) {
-  const { samples, states, since, until } = data;
+  const { samples, states, since } = data;
   const low = Math.min(...samples.map(({ min }) => min));
   const high = Math.max(...samples.map(({ max }) => max));
-  if (low === high) {
-    // One value beside the chart's whole range would claim the times that have no reading.
-    const first = dateTime(Math.max(since, samples[0].first_s));
-    const last = dateTime(states.length ? until : samples.at(-1).last_s);
-    return [valueText(data, high), first === last ? `at ${first}` : `from ${first} to ${last}`];
-  }
-  const values = states.length ? states.map(({ name }) => name).join(", ") : `${numberText(low)} to ${valueText(data, high)}`;
-  return [values, `from ${dateTime(since)} to ${dateTime(until)}`];
+  let values = valueText(data, high);
+  if (low < high) values = states.length ? states.map(({ name }) => name).join(", ") : `${numberText(data, low)} to ${values}`;
+  const hasGaps = samples.slice(0, -1).some(({ isJoined }) => !isJoined);
+  return [values, periodText(Math.max(since, samples[0].first_s), samples.at(-1).end_s) + (hasGaps ? ", with gaps" : "")];
+}
+
+function periodText(start, end) {
+  const [first, last] = [dateTime(start), dateTime(end)];
+  return first === last ? `at ${first}` : `from ${first} to ${last}`;
 }
 
 function valueText({ states, unit }, value) {
-  if (!states.length) return `${numberText(value)} ${unit}`.trim();
+  if (!states.length) return `${numberText({ unit }, value)} ${unit}`.trim();
   return states.filter((state) => state.value === value).map(({ name }) => name).join("/");
 }
 
-const numberText = (value) => exactText(Number.isInteger(value) ? value : Number(value.toPrecision(DIGITS_MAX)));
+function numberText({ unit }, value) {
+  return exactText(Number.isInteger(value) ? value : rounded(Number(value.toPrecision(DIGITS_MAX)), unit));
+}

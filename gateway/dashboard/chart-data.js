@@ -1,34 +1,42 @@
 // Loads what one chart draws.
 
 import { ask } from "./api.js";
+import { samplesFrom, withLines } from "./chart-lines.js";
 
-const LOOK_BACK_RATIO = 8;
-const LONE_READING_MARGIN_S = 1800;
+const SEARCH_RATIO = 8;
 
-// Returns the gateway's answer, with `field`, `samples`, and `since` and `until` for the time axis.
+// Returns the gateway's answer, with `field` and `samples`. `t_event` is the time of the series' latest reading.
 // A series without a single value shows the field that `preferred` lists first, or else its first field.
-export async function loadChart({ device, kind, field, preferred, holdsState }, { since, until }, signal) {
+export async function loadChart(request, { since, until }, signal) {
+  const { device, kind, preferred, timeFields, hasValue, mayHoldState, t_event, now } = request;
+  let { field } = request;
   const path = `/api/v1/devices/${[device, kind].map(encodeURIComponent).join("/")}/chart`;
   const read = async (from, to) => {
     const query = new URLSearchParams({ since: Math.max(0, from).toFixed(3), until: Math.max(0, to).toFixed(3), field });
     return (await ask(`${path}?${query}`, { signal })).json();
   };
   let answer = await read(since, until);
-  if (!field && !answer.intervals.length && answer.fields.length > 1) {
-    field = preferred.find((name) => answer.fields.includes(name)) ?? answer.fields[0];
+  const fields = answer.fields.filter((name) => !timeFields.includes(name));
+  const hasFailed = hasValue && answer.breaks.length > 0; // no other field may stand in for a failed value
+  if (!field && !hasFailed && !answer.intervals.length && answer.fields.length > 1) {
+    field = preferred.find((name) => fields.includes(name)) ?? fields[0] ?? "";
     answer = await read(since, until);
   }
   let { states } = answer;
+  let breaks = new Map(answer.breaks);
   const samples = samplesOf(answer);
-  const isEmpty = !samples.length && !answer.omitted;
-  if (Number.isFinite(since) && (states.length || (isEmpty && holdsState))) {
+  if (Number.isFinite(since) && (states.length || (!samples.length && mayHoldState))) {
     const before = await stateBefore(read, since, until - since);
     if (before) {
       states = withState(states, before.name, before.value);
       samples.unshift(sampleOf([before.time, states.find(({ name }) => name === before.name).value]));
+      breaks = new Map(answer.breaks.map(([index, time]) => [index + 1, time]));
     }
+    const isOpenEnded = samples.length && !breaks.has(samples.length);
+    if (isOpenEnded && (await goesOn(read, until, until - since, Math.max(t_event, now)))) breaks.set(samples.length, until);
   }
-  return { ...answer, field, states, samples, ...timeAxis(samples, since, until) };
+  const lines = { breaks, holdsState: states.length > 0, interval_s: answer.interval_s, now };
+  return { ...answer, field, fields, states, samples: samplesFrom(since, withLines(samples, lines)) };
 }
 
 const sampleOf = ([time, value]) => ({ first_s: time, last_s: time, count: 1, min: value, mean: value, max: value, last: value });
@@ -37,12 +45,22 @@ const samplesOf = ({ sampled, intervals, points }) => (sampled ? intervals : poi
 
 // The state in which a range begins. The store only reads forwards, so this tries ever longer ranges before it.
 async function stateBefore(read, end, length) {
-  for (; end > 0; end -= length, length *= LOOK_BACK_RATIO) {
-    const { intervals, states, omitted } = await read(end - length, end);
+  for (; end > 0; end -= length, length *= SEARCH_RATIO) {
+    const { intervals, points, breaks, states, omitted } = await read(end - length, end);
+    if (new Map(breaks).has(points.length)) return undefined; // the line has ended since its last reading
     const { last_s, last } = intervals.at(-1) ?? {};
     const state = states.find(({ value }) => value === last);
     if (intervals.length || omitted) return state && { ...state, time: last_s };
   }
+}
+
+// Whether the data goes on after a range, so that its last state holds until the range ends.
+async function goesOn(read, start, length, latest) {
+  for (; start <= latest; start += length, length *= SEARCH_RATIO) {
+    const { intervals, breaks, omitted } = await read(start, Math.min(start + length, latest + 1));
+    if (intervals.length || omitted) return intervals.length > 0 || breaks.length > 0;
+  }
+  return false;
 }
 
 // Only the values 0 and 1 mean the same in all answers. Any other word gets the next free value.
@@ -50,12 +68,4 @@ function withState(states, name, value) {
   if (states.some((state) => state.name === name)) return states;
   if (value > 1) value = 1 + Math.max(1, ...states.map((state) => state.value));
   return [...states, { name, value }].sort((a, b) => a.value - b.value);
-}
-
-// The axis has the chosen range. For "everything", it has the readings' own.
-function timeAxis(samples, since, until) {
-  if (Number.isFinite(since) || !samples.length) return { since, until };
-  const [first, last] = [samples[0].first_s, samples.at(-1).last_s];
-  const margin = last - first < 2 ? LONE_READING_MARGIN_S : 0;
-  return { since: first - margin, until: last + margin };
 }

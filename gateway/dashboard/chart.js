@@ -2,17 +2,19 @@
 //
 // A *sample* is one reading or, in a long range, all readings of an interval: { first_s, last_s, count, min, mean,
 // max, last }. Numbers are a line through the means, and states are steps. A band goes from minimum to maximum.
+// `chart-lines.js` has added to each sample how far its line goes.
 
 import { timeTicks, valueTicks } from "./chart-axes.js";
 import { Cursor } from "./chart-cursor.js";
+import { runsOf, samplesFrom } from "./chart-lines.js";
 import { draw, make, set } from "./dom.js";
+import { rounded } from "./format.js";
 
 const [RIGHT, TOP, BOTTOM] = [8, 10, 24];
 const [NUMBERS_HEIGHT, STATE_HEIGHT] = [170, 36];
 const CHARACTER_WIDTH = 7.2;
 const TIME_LABEL_WIDTH = 60;
 const DOT_SPACING = 12; // closer readings get no dots
-const GAP_RATIO = 10; // the line is broken where the pause between readings is this many times the usual one
 
 export class Chart {
   constructor() {
@@ -22,9 +24,10 @@ export class Chart {
     new ResizeObserver(() => this.plot.clientWidth !== this.width && requestAnimationFrame(() => this.#draw())).observe(this.plot);
   }
 
-  // `data` has name, unit, states, samples, interval_s, since, until, and held_until: the end of the last step.
-  show(data) {
-    this.data = data?.samples.length ? data : null;
+  // `data` has name, unit, states and samples. `axis` has since and until.
+  show(data, axis) {
+    const samples = data ? samplesFrom(axis.since, data.samples) : [];
+    this.data = samples.length ? { ...data, ...axis, samples } : null;
     this.node.hidden = !this.data;
     this.#draw();
   }
@@ -43,9 +46,11 @@ export class Chart {
 }
 
 // The drawing area, and the functions between times or values and pixels.
-function frameOf({ samples, states, since, until }, width) {
+function frameOf({ samples, states, unit, since, until }, width) {
   const values = samples.flatMap(({ min, max }) => [min, max]);
-  const levels = states.length ? stateTicks(states) : valueTicks(Math.min(...values), Math.max(...values));
+  let [low, high] = [Math.min(...values), Math.max(...values)];
+  if (low === high) low = high = rounded(low, unit); // the only tick is the value itself
+  const levels = states.length ? stateTicks(states) : valueTicks(low, high);
   const height = TOP + BOTTOM + (states.length ? STATE_HEIGHT * Math.max(1.5, levels.length - 1) : NUMBERS_HEIGHT);
   const left = Math.min(width / 2, 10 + CHARACTER_WIDTH * Math.max(5, ...levels.map(([, text]) => text.length)));
   const [right, bottom] = [width - RIGHT, height - BOTTOM];
@@ -94,11 +99,11 @@ function axes({ since, until }, { width, height, left, right, bottom, levels, x,
   return parts;
 }
 
-function lines({ samples, interval_s }, { left, right, x, y }) {
+function lines({ samples }, { left, right, x, y }) {
   const middle = ({ first_s, last_s }) => x((first_s + last_s) / 2).toFixed(1);
   const hasRoomForDots = samples.length * DOT_SPACING <= right - left;
   const parts = [];
-  for (const run of runs(samples, interval_s)) {
+  for (const run of runsOf(samples)) {
     const line = (key) => run.map((sample) => `${middle(sample)} ${y(sample[key]).toFixed(1)}`);
     if (run.some(({ min, max }) => min < max)) {
       parts.push(draw("path", { class: "band", d: `M${[...line("max"), ...line("min").reverse()].join("L")}Z` }));
@@ -110,34 +115,18 @@ function lines({ samples, interval_s }, { left, right, x, y }) {
   return parts;
 }
 
-// A state holds until the next reading, however long that takes.
-function steps({ samples, held_until }, { x, y }) {
-  const [first] = samples;
-  let line = `M${x(first.first_s)} ${y(first.last)}`;
-  let band = "";
-  for (const { first_s, last_s, min, max, last } of samples) {
-    if (min < max) {
-      band += `M${x(first_s)} ${y(min)}V${y(max)}H${x(last_s)}V${y(min)}Z`;
-      line += `H${x(first_s)}M${x(last_s)} ${y(last)}`;
-    } else line += `H${x(first_s)}V${y(last)}`;
+function steps({ samples, since }, { x, y }) {
+  const parts = [];
+  for (const run of runsOf(samples)) {
+    let line = `M${x(run[0].start_s)} ${y(run[0].last)}`;
+    let band = "";
+    for (const { first_s, last_s, end_s, min, max, last } of run) {
+      if (min < max) band += `M${x(first_s)} ${y(min)}V${y(max)}H${x(last_s)}V${y(min)}Z`;
+      line += `${min < max ? `M${x(last_s)} ` : "V"}${y(last)}H${x(end_s)}`;
+    }
+    parts.push(draw("path", { class: "band", d: band }), draw("path", { class: "spark", d: line }));
+    const final = run.at(-1);
+    if (final.last_s >= since) parts.push(draw("circle", { cx: x(final.last_s), cy: y(final.last), r: 2.5 }));
   }
-  const final = samples.at(-1);
-  const end = x(Math.max(held_until, final.last_s));
-  return [
-    draw("path", { class: "band", d: band }),
-    draw("path", { class: "spark", d: `${line}H${end}` }),
-    draw("circle", { cx: x(final.last_s), cy: y(final.last), r: 2.5 }),
-  ];
-}
-
-// Splits the samples where readings are missing.
-function runs(samples, interval_s) {
-  const pauses = samples.slice(1).map(({ first_s }, i) => first_s - samples[i].last_s);
-  // Pauses within intervals count too, or the gaps between a few bursts would seem usual.
-  const inner = samples.filter(({ count }) => count > 1).map(({ first_s, last_s, count }) => (last_s - first_s) / (count - 1));
-  const all = [...pauses, ...inner].filter(Boolean).sort((a, b) => a - b);
-  const longest = Math.max(GAP_RATIO * (all[all.length >> 1] ?? 0), interval_s);
-  const found = [];
-  samples.forEach((sample, i) => (i && pauses[i - 1] <= longest ? found.at(-1).push(sample) : found.push([sample])));
-  return found;
+  return parts;
 }

@@ -3,6 +3,7 @@
 import { byId, put, set } from "./dom.js";
 import { Gallery } from "./gallery.js";
 import { labelOf } from "./names.js";
+import { chosenRange } from "./range.js";
 import { Readings } from "./readings.js";
 import { latestPicture, showAge } from "./tiles.js";
 
@@ -21,7 +22,7 @@ export class DevicePage {
     const device = state.devices.find((candidate) => candidate.name === name);
     if (device) showAge(byId("device-age"), device, state);
     else put(byId("device-age"), "There is no such device.");
-    this.gallery.show(device?.name, address.get("day"), device && latestPicture(device));
+    this.gallery.show(device?.name, chosenRange(), device && latestPicture(device));
     this.readings.show(device, state.now);
   }
 

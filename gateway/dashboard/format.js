@@ -49,18 +49,46 @@ export const kindName = (latest) => latest.full_kind ?? latest.kind;
 
 export const dateTime = (seconds) => CALENDAR.format(seconds * 1000);
 
-// A series' latest reading in one line. One without a single value shows its fields, or else its size.
-export function valueText({ text, main_value, value, is_picture, object_key, size_bytes }) {
-  if (is_picture) return "picture";
-  if (typeof main_value === "boolean") return text.replace(String(main_value), main_value ? "on" : "off"); // as in charts
-  return text || fields(value) || (object_key ? `${bytes(size_bytes)} of data` : "no value");
+// The gateway converts Fahrenheit to Celsius with six decimals. A temperature with that many is shown with two.
+// A sensor's own steps, such as 21.0625 °C, have at most four, and stay.
+export function rounded(value, unit) {
+  return unit === "°C" && value !== Number(value.toFixed(4)) ? Number(value.toFixed(2)) : value;
 }
 
-// Lists all fields of a reading that has several. The reading's value is the `text` that the server sends.
-export function fields(reading) {
+// A series' latest reading in one line. One without a single value shows its fields, or else its size.
+export function valueText(latest) {
+  const { text, main_value, unit, is_picture, object_key, size_bytes } = latest;
+  if (is_picture) return "picture";
+  if (typeof main_value === "boolean") return text.replace(String(main_value), main_value ? "on" : "off"); // as in charts
+  if (typeof main_value === "number" && rounded(main_value, unit) !== main_value) return `${rounded(main_value, unit)} ${unit}`;
+  return text || fields(latest) || (object_key ? `${bytes(size_bytes)} of data` : "no value");
+}
+
+// Lists the fields of a latest reading, unless they add nothing to its `text` and its time.
+export function fields({ value: reading, text, t_event }) {
   if (Array.isArray(reading)) return JSON.stringify(reading);
-  if (reading === null || typeof reading !== "object") return "";
-  const entries = Object.entries(reading).filter(([name, part]) => name !== "value" || part !== null);
-  if (entries.filter(([name]) => name !== "unit").length < 2) return "";
-  return entries.map(([name, part]) => `${name} ${typeof part === "string" ? part : JSON.stringify(part)}`).join(", ");
+  const entries = flattened(reading).filter(([name, part]) => (name === "value" ? part !== null : name !== "$gap" && !statesTime(part, t_event)));
+  const parts = entries.filter(([name]) => name !== "unit").map(([, part]) => part);
+  if (text ? parts.length < 2 : parts.every((part) => part === null)) return "";
+  return entries.map(([name, part]) => `${name} ${fieldText(name, part)}`).join(", ");
+}
+
+function fieldText(name, part) {
+  if (typeof part === "number" && name === "celsius") return rounded(part, "°C");
+  return typeof part === "string" ? part : JSON.stringify(part);
+}
+
+// The [name, value] pairs of an object. Those of inner objects have names such as power.total, as in charts.
+export function flattened(reading, prefix = "") {
+  if (!isObject(reading)) return [];
+  return Object.entries(reading).flatMap(([name, part]) => (isObject(part) ? flattened(part, `${prefix}${name}.`) : [[prefix + name, part]]));
+}
+
+const isObject = (value) => value !== null && typeof value === "object" && !Array.isArray(value);
+
+// Whether a field's value is this very time, as a date or in Unix seconds or a finer unit.
+export function statesTime(part, time) {
+  if (time < 1e9) return false; // an emulated clock has no date
+  const candidates = [Date.parse(part) / 1000, ...[1, 1e3, 1e6, 1e9].map((perSecond) => Number(part) / perSecond)];
+  return candidates.some((seconds) => Math.abs(seconds - time) < 1);
 }

@@ -25,11 +25,17 @@ export class Gallery {
     });
   }
 
-  // Without a chosen day, it opens that of the latest picture.
-  show(device, chosenDay, latest) {
-    if (device !== this.device || chosenDay !== this.chosenDay) {
-      Object.assign(this, { device, chosenDay, day: parseDay(chosenDay), pages: 1, dueAt: 0 });
-      if (Number.isNaN(this.day)) this.day = dayOf(latest?.t_event ?? Date.now() / 1000);
+  // It shows a day within the charts' range. Without a chosen range, it opens the day of the latest picture.
+  show(device, range, latest) {
+    const choice = JSON.stringify([device, range]);
+    let { day } = this;
+    if (choice !== this.choice) {
+      if (device !== this.device || range.span) day = dayOf(latest?.t_event ?? Date.now() / 1000);
+      if (!range.span) day = Math.max(dayOf(range.since), Math.min(day, dayOf(range.until - 0.001)));
+      this.choice = choice;
+    }
+    if (device !== this.device || day !== this.day) {
+      Object.assign(this, { device, day, pages: 1, dueAt: 0 });
       this.request?.abort();
       this.viewer.close();
       this.#showPictures([], null);

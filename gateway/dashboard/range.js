@@ -4,10 +4,11 @@ import { dayStart, parseDay } from "./days.js";
 
 const DAY_S = 86400;
 const LATEST_MARGIN_S = 0.002; // `until` is exclusive, and storage keys have whole milliseconds
+const LONE_READING_MARGIN_S = 1800;
 const TIME = /^(\d{4}-\d\d-\d\d)(T\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d)?)?$/;
 const KEYS = ["day", "since", "until", "span"];
 
-// Each of these ends at a series' latest reading.
+// Each of these ends at the device's latest reading.
 export const SPANS = new Map([
   ["hour", { label: "Latest hour", seconds: 3600 }],
   ["day", { label: "Latest 24 hours", seconds: DAY_S }],
@@ -37,10 +38,17 @@ export function chosenRange() {
   return SPANS.has(span) ? { span } : wrong(`span must be one of ${[...SPANS.keys()].join(", ")}, not "${span}"`);
 }
 
-// The range's { since, until } for a series whose latest reading is at `latest` seconds.
+// The range's { since, until } for a device whose latest reading is at `latest` seconds.
 export function boundsOf(range, latest) {
   if (!range.span) return { since: range.since, until: range.until };
   return { since: latest - SPANS.get(range.span).seconds, until: latest + LATEST_MARGIN_S };
+}
+
+// The time axis of a device's charts. For "everything", it begins at `first`, the time of the earliest reading.
+export function axisOf({ since, until }, first) {
+  if (Number.isFinite(since)) return { since, until };
+  const margin = until - first < 2 ? LONE_READING_MARGIN_S : 0;
+  return { since: first - margin, until: until + margin };
 }
 
 // The address with other keys for the range. All further keys stay.

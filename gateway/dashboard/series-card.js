@@ -1,12 +1,13 @@
 // One series on a device's page: its latest value, the choice of its field, and its chart.
 
 import { loadChart } from "./chart-data.js";
+import { isAhead } from "./chart-lines.js";
 import { Chart } from "./chart.js";
 import { dayOf, dayText } from "./days.js";
 import { Keyed, make, put, set } from "./dom.js";
-import { counted, dateTime, duration, fields, kindName, valueText } from "./format.js";
+import { counted, dateTime, duration, fields, flattened, kindName, statesTime, valueText } from "./format.js";
 import { labelOf } from "./names.js";
-import { address, boundsOf, rangeAddress } from "./range.js";
+import { address, rangeAddress } from "./range.js";
 
 const REFRESH_MS_MIN = 3000;
 const UNCHANGED_REFRESH_MS = 60_000; // an import can add old readings without changing the latest
@@ -36,13 +37,13 @@ export class SeriesCard {
   }
 
   // `series` is a latest reading with its `device`. If `isUnknown`, its `t_event` is that of the whole device.
-  show(series, range, now) {
-    Object.assign(this, { series, range, now });
+  show(series, range, bounds, now) {
+    Object.assign(this, { series, bounds, now });
     this.chosenField = address().get(this.#fieldKey) ?? "";
     this.choice = JSON.stringify([range, this.chosenField]);
     put(this.title, kindName(series));
     put(this.value, series.isUnknown ? "" : valueText(series));
-    put(this.all, series.text ? fields(series.value) : "");
+    put(this.all, series.text ? fields(series) : "");
     put(this.when, series.isUnknown ? "" : timeAndAge(series.t_event, now));
     set(this.chart.node, "aria-busy", this.loaded?.choice !== this.choice);
   }
@@ -51,10 +52,28 @@ export class SeriesCard {
     return `field.${this.series.kind}`;
   }
 
-  // Only charts near the screen are loaded.
-  get isDue() {
+  // Only charts near the screen are loaded and drawn.
+  get #isNear() {
     const { top, bottom } = this.node.getBoundingClientRect();
-    if (!this.node.isConnected || bottom < 0 || top > 2 * innerHeight) return false;
+    return this.node.isConnected && bottom >= 0 && top <= 2 * innerHeight;
+  }
+
+  // The time of the chart's first reading, or Infinity.
+  get firstTime() {
+    return (this.data?.choice === this.choice ? this.data.samples[0]?.first_s : undefined) ?? Infinity;
+  }
+
+  // Until its new range has loaded, a chart keeps its old axis.
+  draw(axis) {
+    const { data, drawn } = this;
+    const isCurrent = drawn?.data === data && drawn?.since === axis.since && drawn?.until === axis.until;
+    if (data?.choice !== this.choice || isCurrent || !this.#isNear) return;
+    this.drawn = { data, ...axis };
+    this.chart.show(data, axis);
+  }
+
+  get isDue() {
+    if (!this.#isNear) return false;
     const { loaded } = this;
     if (loaded?.choice !== this.choice) return true;
     const refresh = loaded.newest === this.series.t_event ? UNCHANGED_REFRESH_MS : REFRESH_MS_MIN;
@@ -62,20 +81,19 @@ export class SeriesCard {
   }
 
   async load(signal) {
-    const { series, choice, now } = this;
-    const bounds = boundsOf(this.range, series.t_event);
+    const { series, choice, bounds } = this;
     const began = performance.now();
     const loaded = { choice, newest: null, pause: 0 };
     if (this.loaded?.choice !== choice) put(this.note, "Loading…");
     try {
       const data = await loadChart(this.#request(), bounds, signal);
       const name = [labelOf(series.device), kindName(series), data.field].join(" ").trim();
-      // An emulated clock has no date.
-      this.chart.show({ ...data, name, held_until: now >= 1e9 ? now : series.t_event });
+      this.data = { ...data, name, choice };
       this.#showFields(data);
       this.note.replaceChildren(caption(data), ...this.#linkToReadings(data, bounds));
       // The latest reading may still have been on its way to the store.
-      if (data.samples.at(-1)?.last_s >= series.t_event || bounds.until < series.t_event) loaded.newest = series.t_event;
+      const isOutside = series.t_event < bounds.since || bounds.until < series.t_event;
+      if (data.samples.at(-1)?.last_s >= series.t_event || isOutside) loaded.newest = series.t_event;
       const took = performance.now() - began;
       loaded.pause = Math.max(Math.min(PAUSE_RATIO * took, UNCHANGED_REFRESH_MS), LONG_PAUSE_RATIO * took);
     } catch (error) {
@@ -83,7 +101,10 @@ export class SeriesCard {
         this.loaded = null; // the address has changed
         return;
       }
-      if (this.loaded?.choice !== choice) this.chart.show(null);
+      if (this.data?.choice !== choice) {
+        this.data = null;
+        this.chart.show(null);
+      }
       loaded.pause = performance.now() - began;
       put(this.note, `Could not load the chart: ${error.message}`);
     }
@@ -92,12 +113,13 @@ export class SeriesCard {
   }
 
   #request() {
-    const { device, kind, value, main_value, text } = this.series;
+    const { device, kind, value, main_value, text, t_event } = this.series;
     // While the series has no single value, it is not read again to find that out.
     const field = this.chosenField || (text ? "" : this.defaultField);
     const preferred = Object.keys(value ?? {}).filter((name) => typeof value[name] === "number");
-    const holdsState = ["string", "boolean"].includes(typeof (field ? value?.[field] : main_value));
-    return { device, kind, field, preferred, holdsState };
+    const timeFields = flattened(value).filter(([, part]) => statesTime(part, t_event)).map(([name]) => name);
+    const mayHoldState = typeof (field ? value?.[field] : main_value) !== "number";
+    return { device, kind, field, preferred, timeFields, hasValue: Boolean(text), mayHoldState, t_event, now: this.now };
   }
 
   #showFields({ field, fields: names, samples }) {
@@ -119,8 +141,7 @@ export class SeriesCard {
 
 function timeAndAge(time, now) {
   if (now < 1e9) return dateTime(time); // an emulated clock has no date
-  const age = now - time;
-  return `${dateTime(time)}, ${age < -60 ? `${duration(-age)} ahead` : `${duration(age)} ago`}`;
+  return `${dateTime(time)}, ${isAhead(time, now) ? `${duration(time - now)} ahead` : `${duration(now - time)} ago`}`;
 }
 
 function caption({ intervals, interval_s, sampled, states, unit, without_unit, field, omitted }) {

@@ -11,7 +11,7 @@ export class Viewer {
     byId("viewer-previous").addEventListener("click", () => this.#show(this.index - 1));
     byId("viewer-next").addEventListener("click", () => this.#show(this.index + 1));
     byId("viewer-close").addEventListener("click", () => this.close());
-    byId("viewer-image").addEventListener("click", ({ target }) => target.classList.toggle("zoomed"));
+    byId("viewer-image").addEventListener("click", toggleZoom);
     byId("viewer").addEventListener("keydown", ({ key }) => {
       if (key === "ArrowLeft") this.#show(this.index - 1);
       if (key === "ArrowRight") this.#show(this.index + 1);
@@ -77,4 +77,16 @@ export class Viewer {
       if (!signal.aborted) this.#showCaption(`Could not show it: ${error.message}`);
     }
   }
+}
+
+// The place in the picture that was tapped stays under the finger.
+function toggleZoom({ target: image, clientX, clientY }) {
+  const fitted = image.getBoundingClientRect();
+  if (!image.classList.toggle("zoomed")) return;
+  const zoomed = image.getBoundingClientRect();
+  // The fitted picture was centred in its box, with margins on two sides.
+  const growth = Math.max(zoomed.width / fitted.width, zoomed.height / fitted.height);
+  const x = zoomed.x + zoomed.width / 2 + growth * (clientX - fitted.x - fitted.width / 2);
+  const y = zoomed.y + zoomed.height / 2 + growth * (clientY - fitted.y - fitted.height / 2);
+  image.parentNode.scrollBy(x - clientX, y - clientY);
 }

@@ -140,3 +140,36 @@ def test_a_reader_browses_local_days_on_a_phone(service, tmp_path):
         browser.click("#pictures-more")
         browser.wait(f'{TIMES}.length === 121 && document.getElementById("pictures-more").hidden')
         assert browser.complaints == []
+
+
+@pytest.mark.needs(*CHROMIUM)
+def test_the_gallery_stays_in_the_range_and_a_tap_zooms_to_its_place(service, tmp_path):
+    with closing(Browser(tmp_path)) as browser:
+        browser.look_like(320, 640)
+        browser.call("Emulation.setTimezoneOverride", timezoneId=ZONE)
+        browser.open(f"{service.url}/dashboard/#token={token(service, 'read')}")
+        browser.wait(LIVE)
+        for link, day in [
+            ("day=2024-06-09", "2024-06-09"),
+            ("since=2024-06-09T06:00&until=2024-06-10", "2024-06-09"),
+            ("since=2024-06-01&until=2024-06-20", "2024-06-09"),
+            ("span=week", "2024-10-28"),
+            ("since=2024-10-20&until=2024-10-28", "2024-10-27"),
+        ]:
+            browser.value(f"""new Promise((resolve) => {{
+                addEventListener("hashchange", resolve);
+                location.hash = "device=nest&{link}";
+            }}).then(() => null)""")
+            assert browser.value('document.getElementById("day").value') == day
+
+        browser.wait(f"{TIMES}.length === 4")
+        browser.click("#pictures button")
+        browser.wait('document.querySelector("#viewer-image:not([hidden])").naturalWidth === 1156')
+        box = 'document.getElementById("viewer-image").getBoundingClientRect().toJSON()'
+        fitted = browser.value(box)
+        tap = {"x": 240, "y": round(fitted["y"] + fitted["height"] / 2) + 20}
+        for kind in ("mousePressed", "mouseReleased"):
+            browser.call("Input.dispatchMouseEvent", type=kind, button="left", clickCount=1, **tap)
+        zoomed = browser.value(box)
+        assert tap["x"] - zoomed["x"] == pytest.approx(1156 * 240 / 320, abs=1)
+        assert tap["y"] - zoomed["y"] == pytest.approx(zoomed["height"] / 2 + 20 * 1156 / 320, abs=3)
