@@ -79,8 +79,9 @@ def post(url: str, message: Post) -> Posted:
     """Make one attempt, and follow 307 and 308 within the URL's host. Blocks."""
     failure: Failure = "unreachable"
     headers = _headers_for(url)
+    redirects = 0
     try:
-        for _ in range(1 + REDIRECTS_MAX):
+        while True:
             with closing(_connection_to(url)) as connection:
                 parts = urlsplit(url)
                 path_and_query = urlunsplit(("", "", parts.path or "/", parts.query, ""))
@@ -90,9 +91,10 @@ def post(url: str, message: Post) -> Posted:
                     status, retry_after = response.status, response.getheader("Retry-After", "")
                     location = response.getheader("Location", "")
             target = redirect_target(url, location) if status in _REPEAT_ELSEWHERE else None
-            if target is None:
+            if target is None or redirects == REDIRECTS_MAX:
                 break
             url = target
+            redirects += 1
     except ssl.SSLError as error:
         # In TLS 1.3, a server's refusal of the handshake arrives only after the request is sent.
         return Posted(message.token, "again", f"TLS with the webhook failed: {error.reason}")
