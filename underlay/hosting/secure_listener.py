@@ -19,6 +19,7 @@ from contextlib import suppress
 from functools import partial
 
 from underlay.hosting import descriptors
+from underlay.hosting.internal_errors import log_if_it_fails
 from underlay.hosting.notices import NoticeLimit
 from underlay.security.access import Access
 from underlay.security.owner import from_owner, is_loopback
@@ -73,7 +74,7 @@ class SecureListener:
         self._arriving: dict[Caller, asyncio.Task[None]] = {}
         self._notices = NoticeLimit()
         listening.setblocking(False)
-        self._accepting = self._loop.create_task(self._accept())
+        self._accepting = log_if_it_fails(self._loop.create_task(self._accept()))
 
     def close(self) -> None:
         """Stop accepting, and drop the strangers. Other connections belong to their protocols."""

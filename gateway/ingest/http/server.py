@@ -29,6 +29,7 @@ from gateway.mapreduce.engine.messages import JOBS
 from gateway.messages import NODE
 from gateway.observations.formats.source import Source
 from gateway.observations.validation import Limits
+from underlay.hosting.internal_errors import log_if_it_fails
 from underlay.hosting.secure_listener import Caller, SecureListener
 from underlay.hosting.uploads import FREE_BYTES_MIN, STALL_S, Uploads
 from underlay.kernel.dilation import unix_s
@@ -134,8 +135,8 @@ class HttpBinding:
             )
         # With TLS, `SecureListener` accepts the connections, so uvicorn gets no socket.
         plain_sockets = [] if self._secure else [listener]
-        self._task = asyncio.get_running_loop().create_task(self._server.serve(plain_sockets))
-        self._keeping_up = asyncio.get_running_loop().create_task(supervisor.keep_up())
+        self._task = log_if_it_fails(asyncio.create_task(self._server.serve(plain_sockets)))
+        self._keeping_up = log_if_it_fails(asyncio.create_task(supervisor.keep_up()))
 
     def send(self, node: str, message: Message) -> None:
         self._node.on_message(message)

@@ -30,6 +30,7 @@ from gateway.ingest.mqtt.topics import DeviceTopics
 from gateway.messages import NODE
 from gateway.observations.formats.source import Source
 from gateway.observations.validation import Limits
+from underlay.hosting.internal_errors import log_internal_error
 from underlay.hosting.secure_listener import Caller, SecureListener
 from underlay.hosting.uploads import Uploads
 from underlay.messages import Message
@@ -41,7 +42,6 @@ from underlay.security.refused_senders import Sender
 _CONNECT_BYTES_MAX = 100_000
 _CLOSE_S = 10.0
 """How long a client may take to read the rest of a closed connection."""
-_ENDS_CONNECTION = (OSError, EOFError, ValueError)
 
 
 class Listener(msgspec.Struct, frozen=True):
@@ -113,7 +113,7 @@ class ListenerBinding:
     ) -> None:
         closed = False
         try:
-            with suppress(*_ENDS_CONNECTION):
+            with suppress(OSError, EOFError):
                 await self._admit(caller, reader, writer)
                 if not writer.is_closing():
                     writer.close()
@@ -121,6 +121,8 @@ class ListenerBinding:
                 if not caller.is_stranger:
                     await asyncio.wait_for(writer.wait_closed(), _CLOSE_S)
                     closed = True
+        except Exception as error:
+            log_internal_error("an MQTT connection", error)
         finally:
             if not closed:
                 writer.transport.abort()
@@ -129,11 +131,9 @@ class ListenerBinding:
     async def _admit(
         self, caller: Caller, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
     ) -> None:
-        header, length = await read_header(reader)
-        # The first packet must be a CONNECT. A packet's type is in the upper four bits.
-        if header[0] != packets.CONNECT << 4 or length > _CONNECT_BYTES_MAX:
+        login = await _read_login(reader)
+        if login is None:
             return
-        login = Login.parse(await reader.readexactly(length))
         credentials = self._config.access.credentials
         principal = credentials.authenticate(login.password, devices_only=caller.is_exposed)
         sender = Sender("mqtt", caller.ip, login.client_id.decode(errors="replace"))
@@ -144,7 +144,8 @@ class ListenerBinding:
                 reason = "without TLS, the password must be a token from `birdhouse device add`"
             else:
                 reason = f"the password must be {credentials.where_to_find(Role.INGEST)}"
-            writer.write(login.refuse(refusal, reason))
+            with suppress(ValueError):  # Its properties are malformed.
+                writer.write(login.refuse(refusal, reason))
             return
         credentials.refused.remove(sender)
         caller.release()
@@ -159,3 +160,15 @@ class ListenerBinding:
         _, to_broker = broker
         with closing(to_broker), credentials.devices.watch(principal, serving.cancel):
             await Relay(login, principal, (reader, writer), broker, self._shared).run()
+
+
+async def _read_login(reader: asyncio.StreamReader) -> Login | None:
+    """Read the first packet. Return None unless it is a small, well-formed CONNECT."""
+    try:
+        header, length = await read_header(reader)
+        # A packet's type is in the upper four bits.
+        if header[0] != packets.CONNECT << 4 or length > _CONNECT_BYTES_MAX:
+            return None
+        return Login.parse(await reader.readexactly(length))
+    except ValueError:
+        return None
