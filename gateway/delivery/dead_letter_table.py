@@ -17,7 +17,6 @@ from edge.sink import SAMPLE_BYTES_MAX
 from gateway.delivery.reading_values import one_line
 from gateway.letter_listing import choose_fairly
 from gateway.messages import DeadLetter, DeadLetters
-from gateway.observations.formats.credentials import is_credential_name
 from gateway.observations.formats.redaction import with_hidden_credentials
 from gateway.observations.readings import whole_value
 from underlay.store import Store
@@ -104,12 +103,9 @@ def truncated(letter: DeadLetter) -> DeadLetter:
 
 
 def without_credentials(letter: DeadLetter) -> DeadLetter:
-    if letter.id:  # It was decoded, which has removed them.
+    if letter.id:  # It was decoded, which has masked them.
         return letter
-    _, _, last_level = letter.topic.rpartition("/")
-    if is_credential_name(last_level):  # The whole message is the credential.
-        return replace(letter, sample=b"***")
-    return replace(letter, sample=with_hidden_credentials(letter.sample))
+    return replace(letter, sample=with_hidden_credentials(letter.sample, letter.topic))
 
 
 def message_text(letter: DeadLetter) -> str:

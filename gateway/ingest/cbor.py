@@ -16,14 +16,18 @@ import cbor2
 from edge.mqtt.messages import topic_matches
 from edge.star import FILTER
 from gateway.observations.formats.batches import check_list
-from gateway.observations.formats.documents import BATCH_MAX, Malformed, check_length
-from gateway.observations.formats.source import MESSAGE_BYTES_MAX, parse_message
+from gateway.observations.formats.documents import (
+    BATCH_MAX,
+    Malformed,
+    check_fields,
+    check_length,
+    parse_message,
+)
+from gateway.observations.formats.senml import CBOR_GROWTH_MAX, INVALID_CBOR
+from gateway.observations.formats.source import MESSAGE_BYTES_MAX
 
 CONTENT_FORMAT = 60
 MEDIA_TYPE = "application/cbor"
-_GROWTH_MAX = 32
-"""Bytes of JSON per byte of CBOR. Only references to shared values exceed this, and they have no bound."""
-_INVALID = (cbor2.CBORError, ValueError, TypeError, ArithmeticError, RecursionError)
 
 
 def cbor_to_json(body: bytes, topic: str = "") -> bytes:
@@ -39,7 +43,7 @@ def cbor_to_json(body: bytes, topic: str = "") -> bytes:
     stream = BytesIO(body)
     try:
         value = cbor2.load(stream)
-    except _INVALID:
+    except INVALID_CBOR:
         return body
     if stream.tell() != len(body):
         return body
@@ -58,11 +62,12 @@ def _check_batch(items: list[object], cbor_bytes: int) -> None:
 
 
 def _to_json(value: object, cbor_bytes: int) -> bytes:
+    check_fields(value)
     text = bytearray()
     try:
         for chunk in json.JSONEncoder(default=_untagged, ensure_ascii=False).iterencode(value):
             text += chunk.encode()
-            if len(text) > _GROWTH_MAX * cbor_bytes:
+            if len(text) > CBOR_GROWTH_MAX * cbor_bytes:
                 raise ValueError("it has too many shared values")
     except (ValueError, TypeError, RecursionError) as error:
         raise Malformed(f"cannot read this CBOR: {error}") from None

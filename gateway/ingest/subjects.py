@@ -58,6 +58,7 @@ def empty_report(door: str, sender: str, subject: Subject, body: bytes, *, is_re
 
     Working devices send their status under topics that are not read, so such a message is no fault.
     A platform also passes on messages without a value, such as a LoRaWAN uplink with only MAC commands.
+    An empty message is no such message.
     """
     return Unreadable(
         door,
@@ -68,7 +69,7 @@ def empty_report(door: str, sender: str, subject: Subject, body: bytes, *, is_re
         device=subject.device,
         kind=subject.kind,
         state="no-value" if is_read else "",
-        is_routine=subject.is_of_platform,
+        is_routine=subject.is_of_platform and bool(body),
     )
 
 

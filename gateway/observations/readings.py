@@ -11,10 +11,13 @@ import msgspec
 
 from edge.observation import Observation
 from edge.sensors.datasets import Measurement, Motion
+from gateway.observations.formats.values import NOT_FINITE
 from underlay.data.meaning import looks_like_a_time, value_fields
 from underlay.data.tables.parsing.cells import GAP_FIELDS
 
 JPEG_START = b"\xff\xd8"
+MAP_OR_ARRAY = re.compile(rb"[\x80-\x9f\xdc-\xdf]")
+"""How they start in msgpack."""
 GAP_PAYLOAD = msgspec.msgpack.encode(GAP_FIELDS)
 """Says that a sensor has no value from now on. Such a *gap record* is not a reading."""
 _EVENT_START = re.compile(rb"[\x81-\x84]\xa6\$event")
@@ -132,7 +135,7 @@ def decode_reading(kind: str, payload: bytes) -> Any:
         pass  # a custom payload under a built-in kind
     value = whole_value(payload)
     if isinstance(value, dict) and len(value) > 1 and "value" not in value:
-        numbers = [name for name, field_value in value.items() if isinstance(field_value, int | float | None)]
+        numbers = numeric_fields(value)
         # Numbers that look like times go last.
         numbers.sort(key=lambda name: looks_like_a_time(value[name]))
         candidates = value_fields(kind, map(str, numbers))
@@ -141,6 +144,13 @@ def decode_reading(kind: str, payload: bytes) -> Any:
             # A union keeps the order of its left side, so this moves the field to the front.
             return {best_field: value[best_field]} | value
     return value
+
+
+def numeric_fields(fields: dict[Any, Any]) -> list[Any]:
+    """The names of the numbers, including those that have failed. No other field may take their place."""
+    return [
+        name for name, value in fields.items() if isinstance(value, int | float | None) or value in NOT_FINITE
+    ]
 
 
 def _is_measurement(kind: str, measured: Measurement, fields: dict[Any, Any]) -> bool:
@@ -158,8 +168,7 @@ def is_unclear(kind: str, fields: dict[str, Any]) -> bool:
     """Whether no single field of a decoded object is clearly the kind's value."""
     if "value" in fields or (kind, *fields) == ("motion", "seconds", "percent"):
         return False
-    numbers = [name for name, value in fields.items() if isinstance(value, int | float | None)]
-    names = (str(name) for name in numbers if not looks_like_a_time(fields[name]))
+    names = (str(name) for name in numeric_fields(fields) if not looks_like_a_time(fields[name]))
     return len(value_fields(kind, names)) != 1
 
 

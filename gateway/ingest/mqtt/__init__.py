@@ -4,6 +4,7 @@ Start with `endpoint`, which chooses between the two.
 
 - How does the service's own port work? `listener` and `local`.
 - Where does an upload wait? `relay`, within `budgets`.
+- What does the read token receive? `masking`.
 - Which topics belong to a device? `topics`.
 - Does anybody receive a message that no source reads? `subscribers`.
 - How is the user's broker read? `remote`, with `claim` and `deliveries`.

@@ -207,11 +207,12 @@ class Intake:
             observations = [
                 observation for observation in observations if not isinstance(observation, Undated)
             ]
-        elif payload and not observations:  # An empty message only deletes a retained one.
+        elif not observations:
             if decoder.is_repeat(topic, payload):
                 return Contents()
             is_read = decoder.reads(topic)
-            if is_read or is_unheard:
+            # Under a topic without readings, an empty message only deletes a retained one.
+            if is_read or (is_unheard and payload):
                 report = empty_report(NAME, topic, subject, payload, is_read=is_read)
                 return Contents(digest.digest(), topic, origin, unreadable=report)
         return Contents(

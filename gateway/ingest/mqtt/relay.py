@@ -25,9 +25,11 @@ from edge.mqtt.private_broker import user_name
 from gateway.ingest.mqtt.budgets import NodeClient, SlowReaders
 from gateway.ingest.mqtt.intake import MESSAGE_OVERHEAD_BYTES, Origin, packet_bytes_max, too_large
 from gateway.ingest.mqtt.local import Decided
+from gateway.ingest.mqtt.masking import masked_packets
 from gateway.ingest.mqtt.subscribers import Session, Subscribers
 from gateway.ingest.mqtt.topics import DeviceTopics
 from gateway.observations.validation import Limits
+from underlay.hosting.internal_errors import log_if_it_fails
 from underlay.hosting.uploads import SMALL_BYTES, STALL_S, Stalled, UploadError, Uploads
 from underlay.security.credentials import Principal, Role
 
@@ -111,8 +113,8 @@ class Relay:
         """Serve the connection until it ends. Raises OSError or EOFError."""
         if not await self._connect():
             return
-        receiving = asyncio.create_task(self._receive())
-        forwarding = asyncio.create_task(self._forward())
+        receiving = log_if_it_fails(asyncio.create_task(self._receive()))
+        forwarding = log_if_it_fails(asyncio.create_task(self._forward()))
         try:
             try:
                 await self._answer()
@@ -384,9 +386,13 @@ class Relay:
 
     async def _answer(self) -> None:
         send = self._shared.slow_readers.sender(self._to_client, self._log)
-        with suppress(OSError):
-            while chunk := await self._from_broker.read(_CHUNK_BYTES):
-                await send(chunk)
+        with suppress(OSError, EOFError):
+            if self._principal.role is Role.READ:
+                async for part in masked_packets(self._from_broker, self._login.version):
+                    await send(part)
+            else:
+                while chunk := await self._from_broker.read(_CHUNK_BYTES):
+                    await send(chunk)
 
     def _refuse(self, reason_code: int, problem: str) -> None:
         self._reason_code = reason_code

@@ -6,7 +6,7 @@
 - How does a spec map a topic's messages to readings? `source`, with the topic filters in `filters`.
 - Which field of a platform's message is which reading? `dialects`. Add a new platform there.
 - What does a field mean? `values` reads numbers, states and times, and `units` finds stated units.
-- Which fields are never stored? `credentials`. `redaction` hides them in dead letters.
+- Which values are masked? `credentials`. `redaction` masks them in dead letters and for MQTT subscribers.
 - Which fields of a source's message are times? `timestamps`. Which dates a nested object? `nesting`.
 - When did a change happen that a bridge reports by itself? `last_contact`.
 - Which name and unit does a value get in the store? `reading`.

@@ -5,13 +5,14 @@ from __future__ import annotations
 import re
 from typing import Any
 
+from gateway.observations.formats.credentials import masked_text
 from gateway.observations.formats.documents import Malformed
-from gateway.observations.formats.values import scalar
+from gateway.observations.formats.values import has_failed, scalar
 from underlay.data.meaning import QUANTITIES, is_one_of
 from underlay.data.tables.parsing.cells import GAP_FIELDS, is_marker
 
 _TEXT_BYTES_MAX = 64
-_FAILED_NUMBERS = ("inf", "infinity", "ovf", "null")
+_FAILED_NUMBERS = ("inf", "infinity", "ovf")
 _QUANTITY = re.compile(
     r"\+?(?P<number>-?[0-9]{1,15}(?:[.,][0-9]{1,15})?) ?"
     r"(?P<unit>(?:[°%]|[^\W\d_])(?:[/°]|[^\W\d_]|[23]$){0,7})?"
@@ -29,8 +30,10 @@ def bare_value(body: bytes, kind: str) -> Any:
     if isinstance(value, int | float):
         return value
     text = written.strip()
+    if has_failed(text, kind):
+        return GAP_FIELDS
     if value and len(body) <= _TEXT_BYTES_MAX and _is_text(text) and not is_one_of(kind, QUANTITIES):
-        return text
+        return masked_text(text)
     if is_marker(text):
         return GAP_FIELDS
     raise Malformed(_problem(text))

@@ -1,7 +1,7 @@
-"""Decides which fields of a message hold a password, a token or a key, so that they are not stored.
+"""Decides which values of a message are passwords, tokens or keys, and masks them.
 
-The rule is the same for every protocol. CBOR is converted to JSON before it gets here. `redaction` applies
-the rule to input that could not be decoded.
+Only names decide, by their whole words. A value is never judged by its letters and digits. The rule is the
+same for every protocol. `redaction` applies it to a message that is passed on or kept as it was sent.
 """
 
 from __future__ import annotations
@@ -9,116 +9,151 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 from functools import lru_cache
-from typing import Any
+from typing import Any, NamedTuple
+from urllib.parse import unquote
 
+from gateway.observations.formats.values import scalar
 from underlay.data.meaning import key_of
 
-SHORT_NAMES = "key|pass|auth|psk|pwd|appid"
-LONG_NAMES = (
-    r"pass(?:word|wd|phrase|key|code)|(?:pin|action)[_-]?code|secret|token|credentials?|authorization"
-    r"|(?:admin|mqtt|user|wifi|wlan)[_-]?(?:pass|psk)"
-    r"|(?:api|apps?|access|auth|authentication|device|encryption|network|nwks?|private|read|secret|station"
-    r"|wifi|wlan|write)[_-]?key"
+MASK = "***"
+HINT = "pass|pwd|psk|secret|token|credential|auth|key|pin|code"
+"""A regular expression that occurs in every credential's name, in lower case."""
+LOGIN_OBJECTS = ("wifi", "wlan", "mqtt", "auth")
+LOGIN_FIELDS = ("ssid", "user", "username")
+"""A *login* is an object whose name starts like one of `LOGIN_OBJECTS`, or that has one of these fields."""
+
+_PASSWORD = re.compile("pass(?:word|wd|phrase)s?[0-9]*(?:_|$)")
+_OWNERS = (
+    "access|admin|api|apps?|auth|authentication|bearer|client|device|encryption|master|mqtt|network|nwks?"
+    "|private|read|refresh|secret|session|station|wifi|wlan|write"
 )
-"""A name that ends with one of these is a credential's. Both constants are regular expressions."""
-_NAME = re.compile(rf"{SHORT_NAMES}|.*(?:{LONG_NAMES}|pwd)\d*")
-_NAME_LENGTH_MAX = 64
-_EVERYDAY_NAMES = ("key", "appid", "pass", "auth", "actioncode")
-"""These also name ordinary values, such as a pressed key or a test's result. So the value decides.
+_ENDING = re.compile(
+    rf"(?:(?:{_OWNERS})?(?:secret|token|psk)|(?:{_OWNERS})key|pass(?:word|key|code)|(?:pin|action)code"
+    r"|(?:admin|auth|mqtt|user|wifi|wlan)(?:pass|pwd)|(?:access|admin|lock|master|security|sim|user)pin)[0-9]*"
+    r"|(?:secret|token)s|pwd|credentials?|authorization"
+)
+"""The last words of a credential's name, without separators. `pwd` takes no number: PWD22 is a sensor."""
+_ENDING_WORDS_MAX = 4
+_WORD = re.compile(r"[A-Z]+[0-9]*(?![^\W\d_A-Z])|[A-Z]?[^\W\d_A-Z]+[0-9]*|[0-9]+")
+_NAME_LENGTH_MAX = 256
+_AFTER_A_NAME = ("state", "set", "command", "value")
+"""The last levels of topics such as `shed/sensor/api_key/state`."""
 
-Zigbee2MQTT publishes the PIN that was typed on a keypad as `action_code`.
-"""
-_SECRET_LENGTH_MIN = 4
-_LONG_WORD = re.compile(r"[A-Za-z0-9]{16}")
-_PLAIN_WORD = re.compile(r"[A-Za-z_]{1,15}")
-"""A state such as `denied`."""
-_GENERATED_DIGITS_MIN = 3
-_GENERATED_LENGTH_MIN = 8
-WIRELESS_NAMES = ("wifi", "wlan")
-"""Inside an object whose name starts like this, any `key` is the network's password."""
+_URL_PASSWORD = re.compile(
+    r'(:(?:\\?/){2}[^\s/:"\[]{0,256}+:)'  # the user, after slashes that JSON may have escaped
+    r"(?![0-9]*(?:[/?#,;\\]|\Z))"  # a port is no password
+    r'[^\s"@]{1,1024}+(?:@[^\s"@/?#,]*+(?=@))*+(?=@|\Z)'  # a dead letter may end within the password
+)
+_PARAMETER = re.compile(r'(?<![\w.%\[\]-])([\w.%\[\]-]{1,256}+)=[^\s&"\\]+')
 
 
-def is_credential_name(name: str) -> bool:
-    """Whether a field's name says that it may hold a password, a token or a key.
+class _Place(NamedTuple):
+    """An object or a list that is still to be searched."""
 
-    >>> [is_credential_name(name) for name in ("PASSWORD", "api_key", "wifi[pwd]", "passengers", "compass")]
-    [True, True, True, False, False]
+    container: Any
+    is_secret: bool
+    is_login: bool
+
+
+def is_credential_name(name: str, *, in_login: bool = False) -> bool:
+    """Whether a name says that its value is a password, a token or a key.
+
+    `key` and `pass` alone do so only in a login. Elsewhere they are a pressed key and a test's result.
+
+    >>> [is_credential_name(name) for name in ("PASSWORD", "api-key", "wifi[pwd]", "masterPin", "AppSKey")]
+    [True, True, True, True, True]
+    >>> [is_credential_name(name) for name in ("pass", "thread_key", "ms_per_token", "transaction_code")]
+    [False, False, False, False]
     """
-    return bool(_credential_word(name))
+    return _is_credential_name(name[-_NAME_LENGTH_MAX:], in_login)  # The sender must not size the cache.
 
 
-def is_credential(path: Iterable[str], value: Any) -> bool:
-    """Whether a number or text is a credential. `path` has its name and those of the objects around it.
+def is_credential_topic(topic: str) -> bool:
+    """Whether a topic names a credential. That concerns its bare value, or its field `value`.
 
-    >>> [is_credential(["key"], value) for value in ("blue", "F12", 1234, "9f86d081")]
-    [False, False, False, True]
-    >>> is_credential(["token", "value"], "blue"), is_credential(["has_password"], True)
-    (True, False)
+    >>> [is_credential_topic(topic) for topic in ("a/api_key/state", "a/wifi/key", "birdhouse/token/state")]
+    [True, True, False]
     """
-    if value is None or isinstance(value, bool):
-        return False
-    in_wireless = False
-    for name in path:
-        word = _credential_word(name, in_wireless=in_wireless)
-        if word and _is_secret(word, value):
-            return True
-        in_wireless = in_wireless or _is_wireless(name)
-    return False
+    levels = topic.rsplit("/", maxsplit=3)
+    if len(levels) == 3 and levels[0] == "birdhouse":  # The level before the kind is a device.
+        return is_credential_name(levels[2])
+    if len(levels) > 1 and levels[-1].lower() in _AFTER_A_NAME:
+        levels.pop()
+    return is_credential_name(levels[-1], in_login=len(levels) > 1 and _names_a_login(levels[-2]))
 
 
-def remove_credentials(message: Any, kind: str) -> None:
-    """Delete the credentials from parsed JSON, at any depth. A field that is named like `kind` stays."""
-    # Each container comes with the names around it that are a credential's, and whether one is wireless.
-    containers: list[tuple[Any, frozenset[str], bool]] = [(message, frozenset(), False)]
-    while containers:  # A message can be nested too deeply for recursion.
-        container, around, in_wireless = containers.pop()
-        if isinstance(container, list):
-            if around:
-                container[:] = [item for item in container if not _is_secret_scalar(around, item)]
-            containers += [(item, around, in_wireless) for item in container if isinstance(item, dict | list)]
-        elif isinstance(container, dict):
-            for name, value in list(container.items()):
-                word = _credential_word(name, in_wireless=in_wireless)
-                path = around | {word} if word and word != key_of(kind) else around
-                if isinstance(value, dict | list):
-                    containers.append((value, path, in_wireless or _is_wireless(name)))
-                elif is_credential(path, value):
-                    del container[name]
+def has_login_field(names: Iterable[Any]) -> bool:
+    return any(str(name).lower() in LOGIN_FIELDS for name in names)
 
 
-def _is_secret_scalar(path: Iterable[str], item: Any) -> bool:
-    return not isinstance(item, dict | list) and is_credential(path, item)
+def masked(message: Any, *, value_is_secret: bool = False, kept: str = "") -> Any:
+    """Return a copy of parsed JSON with `MASK` for each credential, at any depth.
+
+    Args:
+        value_is_secret: the topic or the kind names a credential.
+        kept: a field of this name is no credential.
+
+    >>> masked({"token": {"id": 7, "valid": True}, "key": "blue", "url": "rtsp://me:tulip@cam"})
+    {'key': 'blue', 'url': 'rtsp://me:***@cam', 'token': {'id': '***', 'valid': True}}
+    """
+    root = [message]
+    kept = key_of(kept)
+    places = [_Place(root, is_secret=False, is_login=False)]
+    while places:  # A message can be nested too deeply for recursion.
+        container, all_secret, is_login = places.pop()
+        is_object = isinstance(container, dict)
+        is_login = is_login or (is_object and has_login_field(container))
+        for key, value in list(container.items()) if is_object else enumerate(container):
+            name = str(key) if is_object else ""
+            is_secret = all_secret
+            if is_object and is_credential_name(name, in_login=is_login):
+                is_secret = all_secret or key_of(name) != kept
+                if is_secret:  # Jobs take an object's first field if no other is clearly the value.
+                    container[key] = container.pop(key)
+            if isinstance(value, dict | list):
+                container[key] = value.copy()
+                places.append(_Place(container[key], is_secret, is_login or _names_a_login(name)))
+            elif is_secret or (value_is_secret and name in ("", "value")):
+                container[key] = masked_value(value)
+            elif isinstance(value, str):
+                container[key] = masked_text(value)
+    return root[0]
 
 
-def _is_wireless(name: str) -> bool:
-    return name[:4].lower() in WIRELESS_NAMES
+def masked_value(value: Any) -> Any:
+    """Mask a credential. A state such as `ON`, and a value that is empty or has failed, are no secret."""
+    return value if isinstance(scalar(value), bool | None) else MASK
 
 
-def _credential_word(name: str, *, in_wireless: bool = False) -> str:
-    """A credential's name without case and punctuation. Empty for any other name."""
-    word = _cached_word(name[-_NAME_LENGTH_MAX:])  # The sender must not decide the cache's size.
-    return "wifikey" if in_wireless and word == "key" else word
+def masked_text(text: str) -> str:
+    """Mask the password of each URL in a text, and each parameter that is named like a credential.
+
+    >>> masked_text("rtsp://me:t@lip@cam:554/?size=2&api_key=abc"), masked_text("http://cam:80/@me")
+    ('rtsp://me:***@cam:554/?size=2&api_key=***', 'http://cam:80/@me')
+    """
+    if ":" in text:
+        text = _URL_PASSWORD.sub(rf"\1{MASK}", text)
+    return _PARAMETER.sub(_masked_parameter, text) if "=" in text else text
+
+
+def _masked_parameter(parameter: re.Match[str]) -> str:
+    is_in_query = parameter.string.endswith(("?", "&"), 0, parameter.start())
+    if is_credential_name(unquote(parameter[1]), in_login=is_in_query):
+        return f"{parameter[1]}={MASK}"
+    return parameter[0]
 
 
 @lru_cache(maxsize=4096)
-def _cached_word(name: str) -> str:
-    word = key_of(name)
-    return word if _NAME.fullmatch(word) else ""
-
-
-def _is_secret(word: str, value: Any) -> bool:
-    if word not in _EVERYDAY_NAMES:
-        return True
-    if not isinstance(value, str) or len(value) < _SECRET_LENGTH_MIN:  # a count, or a state such as `ok`
+def _is_credential_name(name: str, in_login: bool) -> bool:
+    words = [word.lower() for word in _WORD.findall(name)]
+    if words in (["key"], ["pass"]):
+        return in_login
+    if words[-2:-1] == ["per"]:  # a rate, such as `ms_per_token`
         return False
-    if word in ("key", "appid"):
-        return _looks_generated(value)
-    return word != "auth" or not _PLAIN_WORD.fullmatch(value)
-
-
-def _looks_generated(text: str) -> bool:
-    if _LONG_WORD.search(text):
+    if words == ["auth"] or _PASSWORD.search("_".join(words)):
         return True
-    if len(text) < _GENERATED_LENGTH_MIN:
-        return False
-    return any(map(str.isalpha, text)) and sum(map(str.isdecimal, text)) >= _GENERATED_DIGITS_MIN
+    return any(_ENDING.fullmatch("".join(words[-count:])) for count in range(1, _ENDING_WORDS_MAX + 1))
+
+
+def _names_a_login(name: str) -> bool:
+    return name[:4].lower() in LOGIN_OBJECTS

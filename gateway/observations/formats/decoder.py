@@ -23,15 +23,16 @@ from gateway.observations.formats.batches import (
     is_senml,
     long_list,
 )
-from gateway.observations.formats.credentials import remove_credentials
+from gateway.observations.formats.credentials import MASK, is_credential_name, masked, masked_value
 from gateway.observations.formats.documents import (
     Malformed,
     check_fields,
     check_length,
+    check_name,
     from_documents,
     from_json,
     from_msgpack,
-    parse_json,
+    parse_message,
 )
 from gateway.observations.formats.exif import exif_time
 from gateway.observations.formats.filters import disjoint
@@ -41,7 +42,7 @@ from gateway.observations.formats.last_contact import LastContacts
 from gateway.observations.formats.objects import ObjectReader
 from gateway.observations.formats.reading import Reading, check_series, device_name, kind_name
 from gateway.observations.formats.senml import ABSOLUTE_S_MIN, parse_cbor, read_pack
-from gateway.observations.formats.source import Source, is_json, parse_message, repeats_setting
+from gateway.observations.formats.source import Source, is_json, repeats_setting
 from gateway.observations.formats.timestamps import (
     ARRIVAL,
     UnplacedTime,
@@ -51,6 +52,7 @@ from gateway.observations.readings import GAP_PAYLOAD, JPEG_START, json_value
 from gateway.observations.returns import Returns
 from gateway.observations.times import SKEW_S_MAX, UNIX_S_MIN, gateway_time
 from gateway.observations.validation import UNNUMBERED, Limits
+from underlay.data.tables.parsing.cells import GAP_FIELDS
 from underlay.data.times import zone_of
 from underlay.support.bounded import BoundedMap
 
@@ -65,7 +67,7 @@ CAPTURED_AT = "captured_at"
 """The parameter of a request that has a photograph's time."""
 
 EMPTY_BODY = "the body is empty: send a reading or a photograph"
-"""Refuses a request. Only in MQTT does an empty message have a meaning: it deletes a retained one."""
+"""Refuses a request. An empty MQTT message cannot be refused, and counts as a failed reading."""
 
 _EXIF_AGE_S_MAX = 30 * 86_400
 """An older EXIF time is assumed to come from a clock that has restarted at its factory date."""
@@ -150,9 +152,9 @@ class Decoder:
                 return from_json(body, now, unix_now)
             except Malformed:
                 # SenML may also be sent as plain JSON. If so, it is read below.
-                if not is_senml(parse_json(body)):
+                if not is_senml(parse_message(body)):
                     raise
-        pack = parse_cbor(body) if media_type == SENML_CBOR else parse_json(body)
+        pack = parse_cbor(body) if media_type == SENML_CBOR else parse_message(body)
         check_fields(pack)
         return self._observations(read_pack(pack, unix_now), now, unix_now)
 
@@ -218,6 +220,8 @@ class Decoder:
         return Repeatable(event.id, event.kind, event.t_event, arrival_s, event.payload)
 
     def _decode(self, topic: str, body: bytes, now: float, unix_now: float) -> list[Observation]:
+        if self.reads(topic):
+            check_name(topic, "topic")
         if body.startswith(JPEG_START) and self.reads(topic):
             (picture,) = self._observations(self._pictures(topic, body), now, unix_now)
             return [self._with_exif_time(picture, topic, unix_now)]
@@ -255,21 +259,23 @@ class Decoder:
     def _by_content(self, topic: str, body: bytes, now: float, unix_now: float) -> list[Observation]:
         """Detect a message's format and decode it. `birdhouse/<device>/<kind>` allows any format."""
         _, device, kind = topic.split("/")
-        if not body:  # deletes a retained message
-            return []
+        if not body:
+            return self._observations([Reading(device, kind, GAP_FIELDS)], now, unix_now)
         if _CBOR_PACK.match(body):
-            pack = parse_cbor(body)
-            check_fields(pack)
-            return self._observations(read_pack(pack, unix_now, device, kind), now, unix_now)
+            return self._observations(read_pack(parse_cbor(body), unix_now, device, kind), now, unix_now)
         if _MSGPACK_ARRAY.match(body):
             return _under_topic(from_msgpack(body), topic)
         objects = ObjectReader(device, kind, _first_match(self._own_sources, topic), unix_now)
+        is_secret = is_credential_name(kind)
         if not is_json(body):
             form = parse_form(body)
             check_fields(form)
-            reading = (
-                objects.of_form(form) if numbers_in(form) else Reading(device, kind, bare_value(body, kind))
-            )
+            if is_secret and masked_value(body.decode(errors="replace")) == MASK:
+                reading = Reading(device, kind, MASK)
+            elif numbers_in(form):
+                reading = objects.of_form(form)
+            else:
+                reading = Reading(device, kind, bare_value(body, kind))
             return self._observations([reading], now, unix_now)
         check_json(body)
         value = parse_message(body)
@@ -279,7 +285,7 @@ class Decoder:
         if has_documents(value):  # the topic supplies a missing device or kind
             observations = from_documents(value, {"device": device, "kind": kind}, now, unix_now)
             return _under_topic(observations, topic)
-        remove_credentials(value, kind)
+        value = masked(value, value_is_secret=is_secret, kept=kind)
         return self._observations(objects.of_json(value), now, unix_now)
 
     def _with_exif_time(self, picture: Observation, topic: str, unix_now: float) -> Observation:

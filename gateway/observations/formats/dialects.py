@@ -12,6 +12,7 @@ from typing import Any
 
 import msgspec
 
+from gateway.observations.formats.credentials import MASK
 from gateway.observations.formats.documents import Malformed
 from gateway.observations.formats.nesting import (
     Fields,
@@ -25,6 +26,7 @@ from gateway.observations.formats.nesting import (
 )
 from gateway.observations.formats.reading import Reading
 from gateway.observations.formats.timestamps import Envelope, Timestamp
+from gateway.observations.formats.values import has_failed
 from underlay.data.meaning import (
     CHIRPSTACK,
     THE_THINGS_NETWORK,
@@ -154,14 +156,14 @@ class Tasmota(Dialect):
     def readings(self, device: str, topic: str, fields: Fields, envelope: Envelope) -> Iterator[Reading]:
         _require_object(fields, "Tasmota")
         for path, value in fields.items():
-            is_text = isinstance(value, str) and value not in ("ON", "OFF")
+            is_text = isinstance(value, str) and value not in ("ON", "OFF", MASK) and not has_failed(value)
             is_tag = path[-1] == "UID" and path[0] != "IBEACON"
-            # Text is not a reading, except for ON, OFF and the UID of a scanned tag.
+            # Text is not a reading, except for a state, a failure, a mask and the UID of a scanned tag.
             if path[-1] not in _TASMOTA_LABELS and (is_tag or not is_text):
                 owner, kind = self._series(device, path, fields)
                 # Tasmota writes null for a sensor that it cannot read. A meter also does for what it lacks.
-                has_failed = value is None and path[0] != "ENERGY"
-                yield Reading(owner, kind, GAP_FIELDS if has_failed else value, self.unit(path, fields))
+                is_gap = value is None and path[0] != "ENERGY"
+                yield Reading(owner, kind, GAP_FIELDS if is_gap else value, self.unit(path, fields))
 
     def labels(self, fields: Fields) -> dict[str, Any]:
         return {}  # Tasmota's labels are already part of the device's name

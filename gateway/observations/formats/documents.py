@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
+import re
 from base64 import b64decode
 from binascii import Error as Base64Error
 from codecs import BOM_UTF8
 from typing import Any
 
 import msgspec
+from msgspec.structs import replace
 
 from edge.observation import Observation, ObservationId
 from gateway.messages import Undated
-from gateway.observations.formats.credentials import remove_credentials
-from gateway.observations.readings import json_value
+from gateway.observations.formats.credentials import MASK, is_credential_name, masked
+from gateway.observations.readings import MAP_OR_ARRAY, json_value
 from gateway.observations.times import as_unix, gateway_time, parse_time
 
 BATCH_MAX = 1000
@@ -20,8 +22,17 @@ FIELDS_MAX = 1000
 """The most fields in one object, and in the whole message of a source."""
 MESSAGE_FIELDS_MAX = 50_000
 """The most fields in all objects of a message. This bounds how long one sender keeps the others waiting."""
+NAME_LENGTH_MAX = 256
+"""The most characters in a topic, a device, a kind, a unit, or a field's name with the names around it.
+
+One such name can be copied for each field of a message.
+"""
+_DEPTH_MAX = 32
 _VALUES_MAX = 2**21
 """The most JSON values in a message. This bounds memory: a parsed value takes up to 100 bytes."""
+_TEXT_OR_FAILED = re.compile(
+    rb'"(?:[^"\\]++|\\.)*+"?|(?<![\w.+-])(?P<failed>-?(?i:nan|inf|infinity|ovf))(?=\s*+[,}\]])', re.DOTALL
+)
 _MSGPACK_LONG_ARRAY = b"\xdd"
 _INTEGERS = range(-(2**63), 2**64)
 """The integers that msgpack can encode."""
@@ -72,10 +83,9 @@ class Document(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     def _bytes(self, where: str) -> bytes:
         if not isinstance(self.payload, str):
-            remove_credentials(self.payload, self.kind)
-            return packed(self.payload, f"{where}.payload")
+            return packed(_masked_value(self.payload, self.kind), f"{where}.payload")
         try:
-            return b64decode(self.payload, validate=True)
+            return _masked_payload(b64decode(self.payload, validate=True), self.kind)
         except (Base64Error, ValueError) as error:
             raise Malformed(f"a string payload must be base64: {error}", f"{where}.payload") from error
 
@@ -113,17 +123,39 @@ def from_msgpack(body: bytes) -> list[Observation]:
         parts = _items(body)
         # One observation begins with its id, an array of two; a batch with an observation, an array of five.
         if parts and len(_items(parts[0])) == 2:
-            return [Observation.decode(body)]
+            return [_decode_observation(body)]
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         raise _malformed(error) from error
     check_length(len(parts))
     observations = []
     for n, part in enumerate(parts):
         try:
-            observations.append(Observation.decode(bytes(part)))
+            observations.append(_decode_observation(bytes(part)))
         except msgspec.DecodeError as error:
             raise _malformed(error, f"[{n}]") from error
     return observations
+
+
+def _decode_observation(data: bytes) -> Observation:
+    observation = Observation.decode(data)
+    return replace(observation, payload=_masked_payload(observation.payload, observation.kind))
+
+
+def _masked_payload(payload: bytes, kind: str) -> bytes:
+    """Apply the limits and the masking to an encoded payload, because the API shows it decoded."""
+    if not MAP_OR_ARRAY.match(payload):
+        return payload
+    value = json_value(payload)
+    if isinstance(value, str):  # It is no msgpack after all.
+        return payload
+    check_fields(value)
+    safe = _masked_value(value, kind)
+    return payload if packed(safe) == packed(value) else packed(safe)
+
+
+def _masked_value(value: Any, kind: str) -> Any:
+    safe = masked(value, value_is_secret=is_credential_name(kind), kept=kind)
+    return {"value": MASK} if safe == MASK else safe
 
 
 def _items(array: bytes | msgspec.Raw) -> list[msgspec.Raw]:
@@ -157,6 +189,16 @@ def parse_json(body: bytes, type_: Any = Any) -> Any:
         raise _malformed(error) from error
 
 
+def parse_message(body: bytes, failed: bytes = b"null") -> Any:
+    """Like `parse_json`, but read a bare `nan` or `inf`, which firmware prints, as `failed`."""
+    try:
+        return parse_json(body)
+    except Malformed:
+        if len(body) > _VALUES_MAX:  # The search would hold up the other senders.
+            raise
+        return parse_json(_TEXT_OR_FAILED.sub(lambda token: failed if token["failed"] else token[0], body))
+
+
 def converted(parsed: Any, type_: Any) -> Any:
     """Convert parsed input to a type. Raises Malformed."""
     try:
@@ -179,20 +221,39 @@ def check_length(count: int) -> None:
         raise Malformed(f"the batch has {count} observations and the limit is {BATCH_MAX}")
 
 
+def check_name(name: str, what: str) -> None:
+    """Raise Malformed if a name is too long. `what` is a noun, such as `topic`."""
+    if len(name) > NAME_LENGTH_MAX:
+        raise Malformed(f"the {what} has {len(name)} characters and the limit is {NAME_LENGTH_MAX}")
+
+
 def check_fields(message: Any) -> None:
-    """Raise Malformed if parsed JSON has too many fields. Call this before anything looks at their names."""
-    total = 0
-    containers = [message] if isinstance(message, dict | list) else []
-    while containers:  # A message can be nested too deeply for recursion.
-        values: Any = containers.pop()
-        if isinstance(values, dict):
-            if len(values) > FIELDS_MAX:
-                raise Malformed(f"an object of the message has more than {FIELDS_MAX} fields")
-            total += len(values)
-            if total > MESSAGE_FIELDS_MAX:
-                raise Malformed(f"the message has more than {MESSAGE_FIELDS_MAX} fields")
-            values = values.values()
-        containers += [value for value in values if isinstance(value, (dict, list))]
+    """Raise Malformed if a parsed message has too many fields or levels, or too long a name.
+
+    Call this before anything looks at the names. CBOR can refer to one container many times, or to itself.
+    """
+    field_count = value_count = 0
+    containers = [(message, "", 1)] if isinstance(message, dict | list) else []
+    while containers:
+        container, prefix, depth = containers.pop()
+        if depth > _DEPTH_MAX:
+            raise Malformed(f"the message is nested more than {_DEPTH_MAX} levels deep")
+        value_count += len(container)
+        if value_count > _VALUES_MAX:
+            raise Malformed(f"the message has more than {_VALUES_MAX} values")
+        if isinstance(container, list):
+            containers += [(item, prefix, depth + 1) for item in container if isinstance(item, (dict, list))]
+            continue
+        if len(container) > FIELDS_MAX:
+            raise Malformed(f"an object of the message has more than {FIELDS_MAX} fields")
+        field_count += len(container)
+        if field_count > MESSAGE_FIELDS_MAX:
+            raise Malformed(f"the message has more than {MESSAGE_FIELDS_MAX} fields")
+        for key, value in container.items():
+            name = prefix + key if isinstance(key, str) else prefix
+            check_name(name, "name of a field, with the names around it,")
+            if isinstance(value, (dict, list)):
+                containers.append((value, name + ".", depth + 1))
 
 
 def _seconds(time: float | str, where: str) -> float:

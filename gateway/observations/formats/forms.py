@@ -10,7 +10,7 @@ import re
 from typing import Any
 from urllib.parse import parse_qsl
 
-from gateway.observations.formats.credentials import is_credential_name
+from gateway.observations.formats.credentials import MASK, has_login_field, is_credential_name, masked_value
 from gateway.observations.formats.values import scalar
 
 FORM_BYTES_MAX = 64 * 1024
@@ -23,8 +23,10 @@ _LONE_FIELD = re.compile(_NAME + "=[^=]*=*")
 def parse_form(body: bytes) -> dict[str, Any]:
     """The text of each field, or a list if its name is repeated. Empty if the body is not a form.
 
+    A flag, which is a name without `=`, has None.
+
     >>> parse_form(b"at=12%3A00&t=1&t=2&debug&"), parse_form(b"https://example.org/?a=1")
-    ({'at': '12:00', 't': ['1', '2'], 'debug': ''}, {})
+    ({'at': '12:00', 't': ['1', '2'], 'debug': None}, {})
     """
     if len(body) > FORM_BYTES_MAX or b"=" not in body:
         return {}
@@ -36,7 +38,8 @@ def parse_form(body: bytes) -> dict[str, Any]:
         texts.setdefault(name, [])
         if value:
             texts[name].append(value)
-    return {name: values if len(values) > 1 else "".join(values) for name, values in texts.items()}
+    form = {name: values if len(values) > 1 else "".join(values) for name, values in texts.items()}
+    return form | {flag: None for flag in text.removeprefix("?").split("&") if form.get(flag) == ""}
 
 
 def _is_form(text: str) -> bool:
@@ -59,17 +62,22 @@ def _is_form(text: str) -> bool:
     return len(names) > 1 or re.fullmatch(_NAME, names[0]) is not None
 
 
-def has_credential_among_fields(form: dict[str, Any]) -> bool:
-    """Whether a form has a credential and further fields. Such a body must never be kept as it is."""
-    return len(form) > 1 and any(map(is_credential_name, form))
+def credentials_in(form: dict[str, Any]) -> dict[str, str]:
+    """`MASK` for each credential of a form. Many senders log in with a `key` beside their readings."""
+    in_login = has_login_field(form)
+    names = [name for name in form if is_credential_name(name, in_login=in_login)]
+    if len(form) > 1:
+        names += [name for name in form if name.lower() == "key"]
+    return {name: MASK for name in names if masked_value(form[name]) == MASK}
 
 
 def numbers_in(form: dict[str, Any]) -> dict[str, Any]:
-    """The fields that are numbers or states, except credentials. Any text may be a password too."""
+    """The fields that are numbers or states, except credentials. A failed number is None."""
     numbers: dict[str, Any] = {}
+    credentials = credentials_in(form)
     for name, written in form.items():
         texts = written if isinstance(written, list) else [written]
         values = [scalar(text, name) for text in texts]
-        if all(isinstance(value, int | float) for value in values) and not is_credential_name(name):
+        if all(texts) and name not in credentials and not any(isinstance(value, str) for value in values):
             numbers[name] = values if isinstance(written, list) else values[0]
     return numbers

@@ -11,6 +11,7 @@ from collections import Counter
 from collections.abc import Collection, Container
 from typing import Any
 
+from gateway.observations.formats.credentials import MASK
 from gateway.observations.formats.documents import Malformed
 from gateway.observations.formats.timestamps import (
     DAY_S,
@@ -67,7 +68,7 @@ def label_of(name: str, value: Any) -> str | int | None:
     """The value if it can identify a sensor. Channel 2.0 is channel 2, but depth 2.0 is a reading."""
     if isinstance(value, float) and _IDENTIFIER.search(name):
         value = whole(value)
-    return value if type(value) in (str, int) else None
+    return value if type(value) in (str, int) and value != MASK else None
 
 
 def whole(value: Any) -> Any:

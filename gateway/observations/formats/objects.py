@@ -9,8 +9,9 @@ from __future__ import annotations
 from collections.abc import Container
 from typing import Any
 
+from gateway.observations.formats.credentials import MASK, masked
 from gateway.observations.formats.documents import Malformed, check_length
-from gateway.observations.formats.forms import numbers_in
+from gateway.observations.formats.forms import credentials_in, numbers_in
 from gateway.observations.formats.reading import Reading
 from gateway.observations.formats.source import Source, missing_field
 from gateway.observations.formats.timestamps import (
@@ -23,7 +24,7 @@ from gateway.observations.formats.timestamps import (
     timestamps_in,
 )
 from gateway.observations.formats.units import stated_unit
-from gateway.observations.formats.values import is_time_name, scalar, unit_field
+from gateway.observations.formats.values import has_failed, is_time_name, scalar, unit_field
 from gateway.observations.readings import CANDIDATES
 from underlay.data.meaning import (
     QUANTITIES,
@@ -59,11 +60,18 @@ class ObjectReader:
             return [self._of_object(item, is_item=True) for item in message]
         if isinstance(message, dict) and message != GAP_FIELDS:
             return [self._of_object(message, is_item=False)]
-        return [Reading(self._device, self._kind, message)]
+        return [Reading(self._device, self._kind, GAP_FIELDS if has_failed(message, self._kind) else message)]
 
     def of_form(self, form: dict[str, Any]) -> Reading:
-        """Read a form as an object with its numbers, its time and its unit."""
+        """Read a form as an object with its numbers, its time and its unit, and its credentials masked."""
         fields = numbers_in(form)
+        # If the value's own field has no number, no other field may take its place.
+        failed = [name for name, text in form.items() if text == "" or has_failed(text, self._kind)]
+        fields |= dict.fromkeys(_failed_value(self._kind, list(fields), failed))
+        for name, text in form.items():
+            if name not in fields and key_of(name) in ("value", key_of(self._kind)):
+                fields[name] = masked(text)
+        fields |= credentials_in(form)
         timestamp = self._timestamp(form, is_item=False)
         if timestamp and timestamp.field not in fields:
             fields["time"] = timestamp.unix_s
@@ -96,9 +104,9 @@ class ObjectReader:
         return None
 
     def _reading(self, fields: dict[str, Any], timestamp: Timestamp | None) -> Reading:
+        value = _with_value_beside_masks(self._kind, fields, timestamp.field if timestamp else "")
         if timestamp is None:
-            return Reading(self._device, self._kind, _with_value(self._kind, fields, time_field=""))
-        value = _with_value(self._kind, fields, timestamp.field)
+            return Reading(self._device, self._kind, value)
         return Reading(self._device, self._kind, value, unix_s=timestamp.unix_s, again_s=timestamp.again_s)
 
 
@@ -108,6 +116,17 @@ def _is_batch(message: Any, time_field: str = "") -> bool:
         return False
     items = map(_with_nested_fields, message)
     return any((time_field and time_field in values) or has_date(values) for values in items)
+
+
+def _with_value_beside_masks(kind: str, fields: dict[str, Any], time_field: str) -> dict[str, Any]:
+    """Choose the value as if the masked fields were absent, and store them after the others."""
+    masks = {name: value for name, value in fields.items() if value == MASK}
+    if not masks:
+        return _with_value(kind, fields, time_field)
+    if "value" in masks:  # The kind names a credential.
+        return fields
+    others = {name: value for name, value in fields.items() if name not in masks}
+    return (_with_value(kind, others, time_field) or {"value": None}) | masks
 
 
 def _with_value(kind: str, fields: dict[str, Any], time_field: str) -> dict[str, Any]:
@@ -130,6 +149,8 @@ def _with_value(kind: str, fields: dict[str, Any], time_field: str) -> dict[str,
 
     name = candidates[0]
     reading, unit_key = _value_with_unit(kind, name, fields)
+    if reading.value is None or has_failed(reading.value, kind):
+        return fields | {"value": None}
     if name in numbers:
         fields = fields | {name: reading.value}
     converted = {}
@@ -201,7 +222,17 @@ def _value_candidates(kind: str, fields: dict[str, Any], numbers: Container[str]
     possible = [name for name in fields if name in numbers or name == "value" or scalar(fields[name]) is None]
     if kind != "energy":  # only an energy meter's value grows as large as a Unix time
         possible = [name for name in possible if name == "value" or not looks_like_a_time(fields[name])]
-    return value_fields(kind, possible)
+    failed = [name for name, value in fields.items() if has_failed(value, kind)]
+    return _failed_value(kind, possible, failed) or value_fields(kind, possible)
+
+
+def _failed_value(kind: str, numbers: list[str], failed: list[str]) -> list[str]:
+    """The field among `failed` that would be the value if it had a number, in a list of at most one.
+
+    A text such as `N/A` need not stand for a number, so it counts only if its name suits the kind best.
+    """
+    candidates = value_fields(kind, dict.fromkeys(numbers + failed))
+    return candidates[:1] if set(candidates).isdisjoint(numbers) else []
 
 
 def _with_nested_fields(fields: dict[str, Any]) -> dict[str, Any]:

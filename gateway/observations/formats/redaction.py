@@ -1,34 +1,57 @@
-"""Hides the credentials in input that could not be decoded. `credentials` says what counts as one.
+"""Masks the credentials in a whole message: a dead letter, or one that goes to an MQTT subscriber.
 
-Such input is often cut off or badly quoted, so it is searched and not parsed.
+`credentials` says what counts as one. A message without any stays as it is. One that is cut off or badly
+quoted cannot be parsed, so it is searched.
 """
 
 from __future__ import annotations
 
 import re
+from collections.abc import Callable, Collection
 from contextlib import suppress
+from io import BytesIO
+from typing import Any
 from urllib.parse import quote_plus, unquote_plus, unquote_to_bytes
 
+import cbor2
 import msgspec
 
+from gateway.observations.formats.batches import has_documents, is_senml
 from gateway.observations.formats.credentials import (
-    LONG_NAMES,
-    SHORT_NAMES,
-    WIRELESS_NAMES,
-    is_credential,
+    HINT,
+    LOGIN_FIELDS,
+    LOGIN_OBJECTS,
+    MASK,
     is_credential_name,
+    is_credential_topic,
+    masked,
+    masked_text,
+    masked_value,
 )
-from gateway.observations.formats.forms import has_credential_among_fields, parse_form
-from gateway.observations.readings import JPEG_START
+from gateway.observations.formats.documents import NAME_LENGTH_MAX, Malformed, check_fields, parse_json
+from gateway.observations.formats.forms import credentials_in, parse_form
+from gateway.observations.formats.senml import CBOR_BYTES_MAX, INVALID_CBOR
+from underlay.data.meaning import key_of
 
-_HIDDEN = b'"***"'
+PICTURE_STARTS = (b"\xff\xd8", b"\x89PNG")
+"""A JPEG or a PNG is not searched."""
+_MASK = MASK.encode()
+_HIDDEN = b'"%b"' % _MASK
+_CBOR_MAP = re.compile(rb"[\xa1-\xb9\xbf]")
 _BINARY_START = re.compile(rb"[\x80-\xdf]")
 """A map, an array or a tag in CBOR or msgpack."""
-_BINARY_NAME = re.compile(rf"[\x63-\x65\xa3-\xa5](?:{SHORT_NAMES})|{LONG_NAMES}".encode())
-"""Short names occur in any bytes by chance, so they count only after the byte that starts such a text."""
+_BINARY_NAME = re.compile(rb"[\x63-\x77\xa3-\xbf](?=([ -~]{3,31}))|[\x78\xd9](?=.([ -~]{24,255}))", re.DOTALL)
+"""The start of a text in CBOR or msgpack. The first byte has its length, or else the second."""
+_SHORT_LENGTH = 0x1F
 
-_ANY_NAME = re.compile(rf"{SHORT_NAMES}|{LONG_NAMES}|pin.code|\\u00".encode())
+_ANY_CREDENTIAL = re.compile(rf"{HINT}|:\\?/|%[0-7]|\\u00".encode())
 """Finds out quickly that a long text has no credential. A name may also be written with escapes."""
+_LOGIN_OBJECTS = "|".join(LOGIN_OBJECTS).encode()
+_LOGIN_FIELDS = "|".join(LOGIN_FIELDS).encode()
+_BINARY_LOGIN = re.compile(rb"(?:%b)[ -~]{0,64}+[\x80-\xbf]|%b" % (_LOGIN_OBJECTS, _LOGIN_FIELDS))
+_LOGIN = re.compile(
+    rb"""\b(?:(?:%b)[\w-]{0,64}+["']?\s*+:\s*+[{\[]|(?:%b)["']?\s*+:)""" % (_LOGIN_OBJECTS, _LOGIN_FIELDS)
+)
 _NAME = re.compile(rb"""(?<=["'{,])([^"'{},:]{1,200}+)["']?\s*+:\s*+""")
 _TEXT = rb""""(?:[^"\\]++|\\.?)*+"?|'[^']*+'?"""
 """A quoted text, which may be cut off."""
@@ -39,44 +62,88 @@ _SENML_NAME = re.compile(rb'"n"\s*+:\s*+"(?:[^"]{0,256}[:/])?([^"]{0,256}+)"')
 _SENML_VALUES = ("v", "vs", "vd")
 
 
-def with_hidden_credentials(body: bytes) -> bytes:
-    """Replace the credentials in a form or in JSON by `***`. Cut CBOR or msgpack off at the first one.
+def with_hidden_credentials(body: bytes, topic: str = "") -> bytes:
+    """Replace the credentials in a text, a form, JSON or a map in CBOR by `***`.
+
+    Other CBOR, and msgpack, is cut off at the first credential.
 
     >>> with_hidden_credentials(b"level=3,5&api%5Fkey=abc"), with_hidden_credentials(b"key=blue")
     (b'level=3,5&api%5Fkey=***', b'key=blue')
     >>> with_hidden_credentials(b'{"key": "blue", "token": "ab')
     b'{"key": "blue", "token": "***"'
     """
-    if body.startswith(JPEG_START):
+    value_is_secret = is_credential_topic(topic)
+    if not body or body.startswith(PICTURE_STARTS):
         return body
+    if not value_is_secret and not _ANY_CREDENTIAL.search(body.lower()):
+        return body
+    with suppress(Malformed, *INVALID_CBOR):
+        return _hide_in_parsed(body, value_is_secret=value_is_secret)
+    if value_is_secret and masked_value(body.decode(errors="replace")) == MASK:
+        return _MASK
     if _BINARY_START.match(body):
-        name = _BINARY_NAME.search(body.lower())
-        return body[: name.end()] if name else body
-    form = parse_form(body)
-    if form:
-        has_credential = has_credential_among_fields(form)
-        body = b"&".join(_hide_in_form(field, by_name=has_credential) for field in body.split(b"&"))
-    return _hide_in_json(body)
+        body = _hide_in_binary(body)
+    elif form := parse_form(body):
+        credentials = set(map(key_of, credentials_in(form)))
+        return b"&".join(_hide_in_form(field, credentials) for field in body.split(b"&"))
+    return _hide_in_text(body)
 
 
-def _hide_in_form(field: bytes, *, by_name: bool) -> bytes:
-    """Hide a form's field if its name is a credential's, or else the credentials of any JSON in it."""
+def _hide_in_parsed(body: bytes, *, value_is_secret: bool) -> bytes:
+    """Mask valid JSON, or a map in CBOR, by the rule for stored readings. Raises for any other body."""
+    encode: Callable[[Any], bytes]
+    if _CBOR_MAP.match(body) and len(body) <= CBOR_BYTES_MAX:
+        stream = BytesIO(body)
+        message, encode = cbor2.load(stream), cbor2.dumps
+        if stream.tell() < len(body):
+            raise Malformed("more follows the map")
+    else:
+        message, encode = parse_json(body, dict[str, Any] | list[Any]), msgspec.json.encode
+    check_fields(message)
+    safe = masked(message, value_is_secret=value_is_secret)
+    if is_senml(safe) or has_documents(safe):
+        _hide_in_records(safe if isinstance(safe, list) else [safe], all_secret=value_is_secret)
+    return body if safe == message else encode(safe)
+
+
+def _hide_in_records(records: list[Any], *, all_secret: bool) -> None:
+    """In SenML and in a complete observation, other fields hold the name of the value."""
+    base_name = ""
+    for record in records:
+        if not isinstance(record, dict):
+            continue
+        base_name = str(record.get("bn", base_name))[-NAME_LENGTH_MAX:]
+        name = record.get("kind") or base_name + str(record.get("n", ""))
+        if all_secret or is_credential_name(re.split("[:/]", str(name))[-1]):
+            for label in record.keys() & {*_SENML_VALUES, "payload"}:
+                record[label] = masked_value(record[label])
+
+
+def _hide_in_binary(body: bytes) -> bytes:
+    in_login = _BINARY_LOGIN.search(body.lower()) is not None
+    for start in _BINARY_NAME.finditer(body):
+        length = start[0][0] & _SHORT_LENGTH if start[1] else body[start.end()]
+        text = (start[1] or start[2])[:length]
+        if len(text) == length and is_credential_name(text.decode(), in_login=in_login):
+            return body[: start.start(1 if start[1] else 2) + length] + _MASK
+    return body
+
+
+def _hide_in_form(field: bytes, credentials: Collection[str]) -> bytes:
+    """Hide a form's field if it is a credential, or else the credentials of any JSON or URL in it."""
     name, _, value = field.partition(b"=")
-    if by_name and value and is_credential_name(unquote_plus(name.decode(errors="replace"))):
-        return name + b"=***"
+    if value and key_of(unquote_plus(name.decode(errors="replace"))) in credentials:
+        return name + b"=" + _MASK
     unquoted = unquote_to_bytes(value.replace(b"+", b" "))
-    hidden = _hide_in_json(unquoted)
+    hidden = _hide_in_text(unquoted)
     return field if hidden == unquoted else name + b"=" + quote_plus(hidden, safe="*").encode()
 
 
-def _hide_in_json(text: bytes) -> bytes:
-    if not _ANY_NAME.search(text.lower()):
-        return text
+def _hide_in_text(text: bytes) -> bytes:
     if b'"n"' in text:
         text = _FLAT_OBJECT.sub(_hide_in_senml_record, text)
-    # Broken JSON does not show which object a field is in.
-    is_wireless = any(name.encode() in text.lower() for name in WIRELESS_NAMES)
-    return _hide_fields(text, aliases={"key": "wifi_key"} if is_wireless else {})
+    text = _hide_fields(text, aliases={})
+    return masked_text(text.decode("latin-1")).encode("latin-1")
 
 
 def _hide_in_senml_record(record: re.Match[bytes]) -> bytes:
@@ -91,13 +158,16 @@ def _hide_fields(text: bytes, aliases: dict[str, str]) -> bytes:
     """Hide the values of `NAME: VALUE`. A field in `aliases` is judged by the name that it has there."""
     parts = []
     copied = 0
+    in_login = (
+        _LOGIN.search(text.lower()) is not None
+    )  # Broken JSON does not show which object a field is in.
     for field in _NAME.finditer(text):
         name = _decoded_name(field[1])
         name = aliases.get(name, name)
-        if field.start() < copied or not is_credential_name(name):
+        if field.start() < copied or not is_credential_name(name, in_login=in_login):
             continue
         end = _end_of_value(text, field.end())
-        if _must_hide(name, text[field.end() : end]):
+        if text[field.end() : end].strip() not in (b"", b'""', b"true", b"false", b"null"):
             parts += [text[copied : field.end()], _HIDDEN]
             copied = end
     return b"".join([*parts, text[copied:]])
@@ -124,13 +194,3 @@ def _end_of_value(text: bytes, start: int) -> int:
         if not depth:
             return token.end()
     return len(text)
-
-
-def _must_hide(name: str, written: bytes) -> bool:
-    """Only a well-formed number, text or state can be shown to be an ordinary value."""
-    if written.startswith((b"{", b"[")):
-        return True
-    try:
-        return is_credential([name], msgspec.json.decode(written))
-    except (msgspec.DecodeError, UnicodeDecodeError):
-        return bool(written)

@@ -5,17 +5,23 @@ from __future__ import annotations
 import re
 from base64 import b64decode, urlsafe_b64encode
 from decimal import Decimal
+from math import nan
 from typing import Annotated, Any
 
 import cbor2
 import msgspec
 
-from gateway.observations.formats.credentials import is_credential
-from gateway.observations.formats.documents import Malformed, check_length, converted
+from gateway.observations.formats.credentials import is_credential_name, masked_text, masked_value
+from gateway.observations.formats.documents import Malformed, check_fields, check_length, converted
 from gateway.observations.formats.reading import Reading
+from gateway.observations.formats.values import has_failed
+from underlay.data.tables.parsing.cells import GAP_FIELDS
 
 CBOR_BYTES_MAX = 64 * 1024
 """CBOR has numbers of any length, and converting them takes quadratic time."""
+CBOR_GROWTH_MAX = 32
+"""Bytes of JSON per byte of CBOR. Only references to shared values exceed this, and they have no bound."""
+INVALID_CBOR = (cbor2.CBORError, ValueError, TypeError, ArithmeticError, RecursionError)
 _VERSIONS = (*range(1, 11), 26)
 """Version 26 only adds units (RFC 9100)."""
 ABSOLUTE_S_MIN = 2**28
@@ -62,8 +68,16 @@ def parse_cbor(body: bytes) -> list[dict[str, Any]]:
         raise Malformed(f"the CBOR pack has {len(body)} bytes and the limit is {CBOR_BYTES_MAX}")
     try:
         records = converted(cbor2.loads(body), list[dict[int | str, Any]])
+        check_fields(records)
+        sizes = (
+            len(value) for record in records for value in record.values() if isinstance(value, str | bytes)
+        )
+        if sum(sizes) > CBOR_GROWTH_MAX * len(body):
+            raise Malformed("cannot read this CBOR: it has too many shared values")
         return [_json_record(record) for record in records]
-    except (cbor2.CBORError, ValueError, TypeError, ArithmeticError, RecursionError) as error:
+    except Malformed:
+        raise
+    except INVALID_CBOR as error:
         raise Malformed(f"invalid CBOR: {error}") from error
 
 
@@ -81,7 +95,9 @@ def read_pack(pack: Any, unix_now: float, device: str = "", kind: str = "") -> l
             # A record with only base fields has no reading. An empty record may inherit one.
             non_base_labels = named.keys() - {*_BASE_FIELDS, "bver"}
             if non_base_labels or not named:
-                readings += _readings(_with_defaults(record, base), unix_now, device, kind)
+                readings += _readings(
+                    _with_defaults(record, base, has_v="v" in named), unix_now, device, kind
+                )
         except Malformed as error:
             raise Malformed(error.problem, f"[{n}]{error.where}") from error
         except OverflowError as error:
@@ -99,21 +115,22 @@ def _record(fields: dict[str, Any]) -> SenmlRecord:
     return record
 
 
-def _with_defaults(record: SenmlRecord, base: dict[str, Any]) -> SenmlRecord:
+def _with_defaults(record: SenmlRecord, base: dict[str, Any], *, has_v: bool) -> SenmlRecord:
     """Fill in what a record leaves out.
 
-    With a base value or a base sum, a missing value or sum is zero (section 4.5.4).
+    With a base value or a base sum, a missing value or sum is zero (section 4.5.4). But a `v` that is
+    null is a failed reading.
     """
     others = (record.v, record.vs, record.vb, record.vd, record.vlo, record.s)
-    if "bv" in base and all(value is None for value in others):
-        record = msgspec.structs.replace(record, v=0)
+    if (has_v or "bv" in base) and all(value is None for value in others):
+        record = msgspec.structs.replace(record, v=nan if has_v else 0)
     if "bs" in base and record.s is None:
         return msgspec.structs.replace(record, s=0)
     return record
 
 
 def _readings(record: SenmlRecord, unix_now: float, device: str, kind: str) -> list[Reading]:
-    number = None if record.v is None else record.bv + record.v
+    number = None if record.v is None else _or_gap(record.bv + record.v)
     possible_values = (number, record.vs, record.vb, record.vlo, _data(record.vd))
     values = [value for value in possible_values if value is not None]
     is_empty = not values and record.s is None
@@ -125,8 +142,10 @@ def _readings(record: SenmlRecord, unix_now: float, device: str, kind: str) -> l
     device, named_kind = _split_name(record, device)
     if not device:
         raise Malformed('a SenML record needs a name, such as "shed/temperature"', ".n")
-    if named_kind != kind:  # A kind from the topic or the source is wanted, whatever its name.
-        values = [value for value in values if not is_credential([named_kind], value)]
+    is_wanted = named_kind == kind  # like a field that is named like the kind
+    if not is_wanted and is_credential_name(named_kind or kind):
+        values = [masked_value(value) for value in values]
+    values = [masked_text(value) if isinstance(value, str) else value for value in values]
     kind = named_kind or _KIND_OF_UNIT.get(unit, unit) or kind or "value"
     time_s = record.bt + record.t
     if time_s >= ABSOLUTE_S_MIN:
@@ -137,8 +156,12 @@ def _readings(record: SenmlRecord, unix_now: float, device: str, kind: str) -> l
         unix_s = None
     readings = [Reading(device, kind, value, unit, unix_s) for value in values]
     if record.s is not None:
-        readings.append(Reading(device, f"{kind}.sum", record.bs + record.s, unix_s=unix_s))
+        readings.append(Reading(device, f"{kind}.sum", _or_gap(record.bs + record.s), unix_s=unix_s))
     return readings
+
+
+def _or_gap(number: float) -> Any:
+    return GAP_FIELDS if has_failed(number) else number
 
 
 def _split_name(record: SenmlRecord, device: str) -> tuple[str, str]:

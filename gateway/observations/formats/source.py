@@ -12,18 +12,19 @@ import msgspec
 
 from edge.mqtt.messages import topic_matches
 from gateway.observations.formats.bare_values import check_is_no_picture
-from gateway.observations.formats.credentials import is_credential, is_credential_name
+from gateway.observations.formats.credentials import MASK, is_credential_name, is_credential_topic, masked
 from gateway.observations.formats.dialects import DIALECTS, Dialect
 from gateway.observations.formats.documents import (
     FIELDS_MAX,
     Malformed,
     OtherFields,
     check_fields,
+    check_name,
     packed,
-    parse_json,
+    parse_message,
 )
 from gateway.observations.formats.filters import is_filter, wildcard_values
-from gateway.observations.formats.forms import has_credential_among_fields, numbers_in, parse_form
+from gateway.observations.formats.forms import credentials_in, numbers_in, parse_form
 from gateway.observations.formats.nesting import Fields, Path, named_item_times, without_positions
 from gateway.observations.formats.reading import Reading, kind_name
 from gateway.observations.formats.senml import parse_cbor, read_pack
@@ -36,11 +37,11 @@ from gateway.observations.formats.timestamps import (
     timestamps_in,
 )
 from gateway.observations.formats.units import with_stated_units
-from gateway.observations.formats.values import scalar
+from gateway.observations.formats.values import has_failed, is_quantity, scalar
 from gateway.observations.readings import JPEG_START, event_payload
 from gateway.observations.validation import KIND
 from underlay.data.meaning import is_one_of, key_of
-from underlay.data.tables.parsing.cells import GAP_FIELDS, is_marker
+from underlay.data.tables.parsing.cells import GAP_FIELDS
 from underlay.data.times import zone_of
 from underlay.errors import InputError
 
@@ -48,6 +49,7 @@ MESSAGE_BYTES_MAX = 64 * 1024
 _DEPTH_MAX = 16
 _ESPHOME_SENSOR = re.compile(r"/sensor/[^/]+/state\Z")
 """Here, `None` is a failed reading (ESPHome's `publish_nan_as_none`). Under other topics it is text."""
+_MAY_HAVE_NULL = re.compile(rb'null|""|=(?:&|\s*\Z)')
 _TEXT_KINDS = "state status text message"
 _PLACEHOLDER = re.compile(r"\{([^{}]+)\}")
 
@@ -71,7 +73,8 @@ class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defau
     """The kind of a bare value, the field `value`, a JPEG or an event, with the same placeholders. Default:
     the topic's last level, but `photograph` for a JPEG and `event` for an event."""
     fields: dict[str, str] = {}
-    """The field of each kind, such as `temperature = "AM2301.Temperature"`. Default: all fields."""
+    """The field of each kind, such as `temperature = "AM2301.Temperature"`. A credential that is named
+    here is not masked. Default: all fields."""
     units: dict[str, str] = {}
     """The unit of each kind, such as `Cel`, `°F`, `%` or `hPa`."""
     time: str = ""
@@ -182,8 +185,13 @@ class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defau
 
     def read(self, topic: str, body: bytes, unix_now: float) -> list[Reading]:
         """The readings in a message under a matching topic. Raises Malformed."""
-        if not body or self.ignores(topic):  # an empty message deletes a retained one
+        if self.ignores(topic):
             return []
+        if body in (b"", b"None") and _ESPHOME_SENSOR.search(topic):
+            body = b"nan"
+        if not body:
+            names_one_series = self.kind and not (self.fields or self.event or self._names_fields)
+            return [Reading(*self._names(topic, values={}), GAP_FIELDS)] if names_one_series else []
         if body.startswith(JPEG_START):
             device, kind = self._names(topic, values={})
             return [Reading(device, kind or "photograph", body)]
@@ -191,7 +199,7 @@ class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defau
         if len(body) > MESSAGE_BYTES_MAX:
             raise Malformed(f"the message has {len(body)} bytes and the limit is {MESSAGE_BYTES_MAX}")
         if self.format == "senml":
-            pack = parse_json(body) if is_json(body) else parse_cbor(body)
+            pack = parse_message(body) if is_json(body) else parse_cbor(body)
             check_fields(pack)
             device, kind = self._names(topic, values={})
             readings = [self._with_own_unit(reading) for reading in read_pack(pack, unix_now, device, kind)]
@@ -200,37 +208,38 @@ class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defau
         return [reading for reading in readings if reading.value is not None]
 
     def nulls(self, topic: str, body: bytes, unix_now: float) -> list[Reading]:
-        """The series whose last value in a readable JSON message is null.
+        """The series whose last value in a readable message is null or empty.
 
-        A platform's null is left out: Zigbee2MQTT sets `action_duration` to null after each action.
+        A platform's null counts only for a quantity: Zigbee2MQTT sets `action_duration` to null after each
+        action.
         """
-        if self.is_platform or self.format == "senml" or b"null" not in body or not is_json(body):
+        if self.format == "senml" or body.startswith(JPEG_START) or not _MAY_HAVE_NULL.search(body):
             return []
-        last = {(each.device, each.kind): each for each in self._read_message(topic, body, unix_now)}
-        return [reading for reading in last.values() if reading.value is None]
+        readings = self._read_message(topic, self._dialect.repaired(body), unix_now)
+        last = {(reading.device, reading.kind): reading for reading in readings}
+        nulls = [reading for reading in last.values() if reading.value is None]
+        return [reading for reading in nulls if not self.is_platform or is_quantity(reading.kind)]
 
     def _read_message(self, topic: str, body: bytes, unix_now: float) -> list[Reading]:
-        if body == b"None" and _ESPHOME_SENSOR.search(topic):
-            body = b"nan"
-        form = self._form(topic, body)
+        value_is_secret = is_credential_topic(topic) and not self._keeps_credential
+        form = {} if value_is_secret else self._form(topic, body)
         message: Any
         if form:
             message = self._form_values(form)
         else:
-            message = parse_message(body) if is_json(body) else _text(body)
-        fields = dict(islice(_flatten(message), FIELDS_MAX + 1))
-        if len(fields) > FIELDS_MAX:
+            message = parse_message(body, failed=b'"nan"') if is_json(body) else _text(body)
+        if len(list(islice(_flatten(message), FIELDS_MAX + 1))) > FIELDS_MAX:
             raise Malformed(f"the message has more than {FIELDS_MAX} fields")
+        check_fields(message)
         is_batch = isinstance(message, list) and all(isinstance(item, dict) for item in message)
-        items = [dict(_flatten(item)) for item in message] if is_batch else [fields]
-        items = [self._without_credentials(topic, item) for item in items]
         read = self._read_event if self.event else self._read_fields
         # A form's texts often include a password, so they are stored only if the source names them.
         keeps_texts = not form or bool(self.fields) or (bool(self.kind) and not self.event)
         readings = []
-        for item in items:
-            readings += read(topic, item, unix_now, is_item=is_batch, keeps_texts=keeps_texts)
-        if form and not readings:
+        for item in message if is_batch else [message]:
+            fields = self._masked_fields(item, form, value_is_secret=value_is_secret)
+            readings += read(topic, fields, unix_now, is_item=is_batch, keeps_texts=keeps_texts)
+        if form and all(reading.value in (None, MASK) for reading in readings):
             raise Malformed(
                 "the form has no number or state: to store a text, name it in the source's `fields`"
             )
@@ -241,10 +250,10 @@ class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defau
         form = parse_form(body)
         if not form or self._dialect.topic:  # No platform sends forms.
             return {}
-        if self.fields or has_credential_among_fields(form):
+        if self.fields or (len(form) > 1 and credentials_in(form)):
             return form
         if not self.kind:
-            return form if numbers_in(form) or any(map(is_credential_name, form)) else {}
+            return form if numbers_in(form) or credentials_in(form) else {}
         if self.event:
             return form if numbers_in(form) else {}
         if self._names_fields or self._has_value_of_kind(topic, form):
@@ -270,34 +279,26 @@ class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defau
         return bool(numbers_in(form)) or not isinstance(scalar(values[name], kind), str)
 
     def _form_values(self, form: dict[str, Any]) -> dict[str, Any]:
-        """Leave out a form's empty fields, and its credentials unless the source names them."""
-        named = self._named_fields
+        """A form's empty field is null. An empty time, or an event's empty field, is missing."""
         return {
-            name: text
-            for name, text in form.items()
-            if text and (name in named or not is_credential_name(name))
+            name: text or None for name, text in form.items() if text or not (self.event or name == self.time)
         }
 
-    def _without_credentials(self, topic: str, fields: Fields) -> Fields:
-        """Leave out a message's credentials, unless the source names them."""
-        credentials = {path for path, value in fields.items() if is_credential(path, value)}
-        if not credentials:
-            return fields
-        named = self._named_fields
-        if not self.event:
-            values = {".".join(path): value for path, value in fields.items()}
-            _, kind = self._names(topic, values)
-            named.update(self._chosen_fields(kind, fields, values).values())
-        return {
-            path: value
-            for path, value in fields.items()
-            if path not in credentials or ".".join(path) in named
-        }
+    def _masked_fields(self, message: Any, form: dict[str, Any], *, value_is_secret: bool) -> Fields:
+        """A message's fields with the credentials masked, except those that the source names."""
+        named = {*self.fields.values(), self.time or None, *_PLACEHOLDER.findall(self.device + self.kind)}
+        sent = dict(_flatten(message))
+        if self._keeps_credential and not self.event:
+            named.update(
+                self._chosen_fields(self.kind, sent, {".".join(path): None for path in sent}).values()
+            )
+        safe = masked(message | credentials_in(form) if form else message, value_is_secret=value_is_secret)
+        return dict(_flatten(safe)) | {path: value for path, value in sent.items() if ".".join(path) in named}
 
     @property
-    def _named_fields(self) -> set[str]:
-        """The fields that `fields`, `time` or a placeholder names."""
-        return {*self.fields.values(), self.time, *_PLACEHOLDER.findall(self.device + self.kind)}
+    def _keeps_credential(self) -> bool:
+        """Whether `kind` is a credential's name. A sender's topic, as in `{2}`, cannot ask for one."""
+        return is_credential_name(self.kind) and not _PLACEHOLDER.search(self.kind)
 
     def _with_own_unit(self, reading: Reading) -> Reading:
         return reading._replace(unit=self.units.get(kind_name(reading.kind), reading.unit))
@@ -321,18 +322,19 @@ class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defau
             readings = []
             for field_kind, name in present.items():
                 reading = Reading(device, field_kind, values[name], dialect.unit(paths[name], fields))
-                readings.append(_dated(reading, own_times.get(paths[name])))
+                readings.append(_dated(_checked(reading), own_times.get(paths[name])))
         else:
-            readings = list(dialect.readings(device, topic, rest, envelope))
+            readings = list(map(_checked, dialect.readings(device, topic, rest, envelope)))
         readings = with_stated_units(readings, values, chosen, self._with_own_unit)
 
         labels = (("topic", topic), *dialect.labels(fields).items())
         completed = []
         for reading in readings:
             value = self._value(reading.kind, reading.value)
-            if value is None and is_marker(reading.value):  # `nan`, unlike null, says that the sensor failed
+            # `nan`, unlike null, says that the sensor failed.
+            if has_failed(reading.value, reading.kind) and not dialect.is_text(reading.kind):
                 value = GAP_FIELDS
-            if keeps_texts or not isinstance(value, str):
+            if keeps_texts or value == MASK or not isinstance(value, str):
                 completed.append(reading._replace(value=value, labels=labels))
         return self._with_times(completed, values, envelope, is_item=is_item)
 
@@ -352,8 +354,12 @@ class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defau
         cells = {}
         for heading, path in chosen.items():
             cell = self._value(heading, fields[path])
-            if cell is not None and (keeps_texts or not isinstance(cell, str)):
+            # A failed cell stays as null, because jobs take an event's first cell for its value.
+            if cell is None and not has_failed(fields[path]):
+                continue
+            if keeps_texts or cell == MASK or not isinstance(cell, str):
                 cells[heading] = cell
+        cells = dict(sorted(cells.items(), key=lambda cell: cell[1] == MASK))
         packed(cells)  # refuses an integer that is too large
 
         envelope = self._envelope(fields, values, timestamps, unix_now)
@@ -460,7 +466,7 @@ class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defau
             name = placeholder[1]
             if name.isdecimal():
                 return wildcards[int(name) - 1]
-            if values.get(name) is None:
+            if values.get(name) in (None, "nan"):
                 raise missing_field(name, values)
             return str(values[name])
 
@@ -486,14 +492,6 @@ def repeats_setting(sources: Sequence[Source], topic: str) -> str | None:
         if topic_matches(source.filter, topic):
             return source.repeats
     return None
-
-
-def parse_message(body: bytes) -> Any:
-    """Like `parse_json`, but read a bare `nan` as null. Firmware prints it after a failed reading."""
-    try:
-        return parse_json(body)
-    except Malformed:
-        return parse_json(re.sub(rb'":\s*-?(?i:nan)(?=\s*[,}])', b'":null', body))
 
 
 def is_json(body: bytes) -> bool:
@@ -526,6 +524,14 @@ def _flatten(value: Any, path: Path = ()) -> Iterator[tuple[Path, Any]]:
             yield from _flatten(inner, (*path, str(index)))
     else:
         yield path, value
+
+
+def _checked(reading: Reading) -> Reading:
+    """Refuse a long name before the next reading copies it. Names can also come from a message's values."""
+    check_name(reading.device, "device")
+    check_name(reading.kind, "kind")
+    check_name(reading.unit, "unit")
+    return reading
 
 
 def _dated(reading: Reading, timestamp: Timestamp | None) -> Reading:

@@ -6,12 +6,23 @@ import re
 from contextlib import suppress
 from email.utils import parsedate_to_datetime
 from functools import lru_cache
+from math import isfinite
 from typing import Any
 
 from gateway.observations.times import UNIX_S_MIN
 from gateway.observations.validation import EVENT_S_MAX
-from underlay.data.meaning import TIME_NAMES, UNIT_NAMES, base_unit, convert, is_one_of, key_of, unit_name
+from underlay.data.meaning import (
+    QUANTITIES,
+    TIME_NAMES,
+    UNIT_NAMES,
+    base_unit,
+    convert,
+    is_one_of,
+    key_of,
+    unit_name,
+)
 from underlay.data.tables.columns.column_types import is_identifier, type_of
+from underlay.data.tables.parsing.cells import is_marker
 from underlay.data.times import parse_iso
 
 _TIME_NAME = re.compile(
@@ -22,6 +33,9 @@ _TIME_NAME = re.compile(
 )
 _NUMBER = re.compile(r"[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?", re.ASCII)
 _STATES = {"on": True, "true": True, "off": False, "false": False, "nan": None, "": None}
+NOT_FINITE = ("nan", "-nan", "NaN", "NAN", "inf", "-inf", "ovf", "Infinity", "-Infinity")
+"""What C, Arduino and JavaScript print for a failed number. In capitals, `INF` is a level of logging."""
+_NO_READING = ("nan", "null", "unavailable", "n/a")
 
 
 def scalar(value: Any, name: str = "") -> Any:
@@ -36,7 +50,7 @@ def scalar(value: Any, name: str = "") -> Any:
         return value
     text = value.strip()
     if not _NUMBER.fullmatch(text):
-        return _STATES.get(text.lower(), value)
+        return None if text in NOT_FINITE else _STATES.get(text.lower(), value)
     # Text such as `12e4` looks like a number, but may be an identifier.
     if text.isalnum():
         if is_identifier(name):
@@ -51,6 +65,27 @@ def scalar(value: Any, name: str = "") -> Any:
     if may_exceed_64_bits or has_leading_zero:  # an integer would lose digits
         return value
     return int(text)
+
+
+def has_failed(value: Any, kind: str = "") -> bool:
+    """Whether a value says that the sensor has none.
+
+    Words such as `none` and `unknown` can also be states, so they count only for a quantity.
+
+    >>> has_failed("NaN"), has_failed("unknown", "bme.temperature"), has_failed("unknown", "mode")
+    (True, True, False)
+    """
+    if not isinstance(value, str):
+        return isinstance(value, float) and not isfinite(value)
+    text = value.strip()
+    if text in NOT_FINITE or text.lower() in _NO_READING:
+        return True
+    return is_marker(text) and is_quantity(kind)
+
+
+def is_quantity(kind: str) -> bool:
+    """Whether a kind, or its last part, is one of the known quantities."""
+    return is_one_of(kind.rpartition(".")[2], QUANTITIES)
 
 
 def unix_s_of(number: float) -> float | None:

@@ -40,5 +40,5 @@ def test_refuses_what_json_cannot_express():
     for _ in range(20):
         shared = [shared, shared]
     for body in (dumps(b"raw"), dumps(shared, value_sharing=True)):
-        with pytest.raises(Malformed, match="CBOR"):
+        with pytest.raises(Malformed, match=r"CBOR|values"):
             cbor_to_json(body)

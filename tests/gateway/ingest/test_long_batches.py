@@ -23,7 +23,6 @@ def fail(*arguments):
 
 def test_json_is_refused_without_being_parsed_into_objects(monkeypatch):
     monkeypatch.setattr(decoder, "parse_message", fail)
-    monkeypatch.setattr(decoder, "parse_json", fail)
     monkeypatch.setattr(decoder, "from_json", fail)
     for batch in TIMED, DOCUMENTS, SENML:
         body = json.dumps(batch).encode()

@@ -8,7 +8,7 @@ from edge.mqtt.client_packets import Publication
 from edge.sink import Busy, Kept
 from gateway.ingest.mqtt.intake import Intake, Origin
 from gateway.ingest.mqtt.local import LocalIngest, Submitted
-from gateway.messages import Decision, Ignored, Judged, Offered, Skipped
+from gateway.messages import Decision, Ignored, Judged, Offered
 from gateway.observations.formats.source import ESPHOME, READY_MADE, Source
 from gateway.observations.readings import GAP_PAYLOAD
 from gateway.observations.validation import Limits
@@ -79,16 +79,22 @@ def test_a_foreign_topic_is_counted(topic):
     assert (ctx.send.call_args.args[1], done.called) == (Ignored(topic), True)
 
 
-@pytest.mark.parametrize("payload", [b"nan", b"None"])
+@pytest.mark.parametrize("payload", [b"nan", b"None", b""])
 def test_a_failed_reading_of_esphome_is_a_marker(payload):
     ctx, _ = submit(Intake(ESPHOME, Store()), "porch/sensor/temperature/state", payload)
     assert [reading.payload for reading in ctx.send.call_args.args[1].observations] == [GAP_PAYLOAD]
 
 
-def test_an_empty_message_is_skipped():
-    topic = "porch/sensor/temperature/state"
-    ctx, done = submit(Intake(ESPHOME, Store()), topic, b"")
-    assert (ctx.send.call_args.args[1], done.called) == (Skipped(topic, "the message has no reading"), True)
+def test_an_empty_message_counts_against_a_device_that_sends_objects():
+    ctx, _ = submit(Intake(READY_MADE, Store()), "zigbee2mqtt/shed", b"")
+    report = ctx.send.call_args.args[1]
+    assert (report.device, report.state, report.is_routine) == ("shed", "no-value", False)
+
+
+@pytest.mark.parametrize("topic", ["zigbee2mqtt/shed/set", "homeassistant/sensor/shed/config"])
+def test_an_empty_message_under_a_topic_without_readings_is_ignored(topic):
+    ctx, done = submit(Intake(READY_MADE, Store()), topic, b"")
+    assert (ctx.send.call_args.args[1], done.called) == (Ignored(topic), True)
 
 
 def test_none_is_text_under_other_topics():

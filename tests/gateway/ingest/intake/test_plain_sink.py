@@ -97,5 +97,5 @@ def test_neither_a_reading_nor_a_dead_letter_has_a_credential(publish):
     readings, letters = publish(
         TOPIC, b'{"air": 3, "token": "tulip"}', b'{"token": "tulip", ', b"air=3,5&pwd=tulip"
     )
-    assert readings == [{"air": 3}]
+    assert readings == [{"air": 3, "token": "***"}]
     assert [letter["sample"] for letter in letters] == [b'{"token": "***", ', b"air=3,5&pwd=***"]

@@ -110,8 +110,8 @@ def test_a_short_text_is_a_reading(text):
     assert values("birdhouse/nest/seen", f"{text}\n".encode()) == {"nest seen": {"value": text}}
 
 
-@pytest.mark.parametrize("body", [b"21,5", b"21 cm", b"level=3,5", b"ovf", b" ", b"a\xff", b"a\1", b"a" * 65])
-def test_a_failed_number_or_binary_data_is_no_text(body):
+@pytest.mark.parametrize("body", [b"21,5", b"21 cm", b"level=3,5", b" ", b"a\xff", b"a\1", b"a" * 65])
+def test_a_badly_written_number_or_binary_data_is_no_text(body):
     with pytest.raises(Malformed):
         values("birdhouse/nest/level", body)
 

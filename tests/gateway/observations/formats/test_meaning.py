@@ -156,10 +156,6 @@ def test_an_object_with_several_candidates_is_kept_without_a_value(kind, message
     assert {name: record.fields[name] for name in value_candidates(record.payload)} == candidates
 
 
-def test_deleting_a_retained_message_is_no_reading():
-    assert decode(TEMPERATURE, b"") == []
-
-
 @pytest.mark.parametrize("order", [1, -1])
 def test_labelled_items_keep_their_names_in_any_position(order):
     items = [

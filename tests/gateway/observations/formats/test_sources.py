@@ -14,6 +14,7 @@ from tests.gateway.observations.formats.exif_pictures import taken_at
 from underlay.errors import InputError
 
 ARRIVAL, BERLIN, LOCAL = NOON + 600, {"timezone": "Europe/Berlin"}, "2024-07-01 14:00:00"
+MASKED = {"value": "***"}
 FORM = b"PASSKEY=AAAA&dateutc=2024-07-01+12:00:00&tempf=41.0&humidity=99&model=GW1100"
 
 
@@ -96,23 +97,23 @@ def test_an_event_keeps_the_fields_of_a_message_together():
 
 
 def test_a_form_gives_its_numbers_and_only_the_texts_that_are_asked_for():
-    assert rows(FORM) == [("tempf", NOON, 41.0), ("humidity", NOON, 99)]
-    assert rows(FORM, event=True) == [("event", NOON, {"tempf": 41.0, "humidity": 99})]
+    assert rows(FORM) == [("tempf", NOON, 41.0), ("humidity", NOON, 99), ("passkey", NOON, MASKED)]
+    assert rows(FORM, event=True) == [("event", NOON, {"tempf": 41.0, "humidity": 99, "PASSKEY": "***"})]
     assert rows(FORM, fields={"temperature": "tempf", "model": "model"}, units={"temperature": "°F"}) == [
         ("temperature", NOON, {"celsius": 5.0}),
         ("model", NOON, {"value": "GW1100"}),
     ]
     assert decode(FORM, device="{model}")[0].id.device == "GW1100"
     assert rows(FORM, topic="birdhouse/shed/humidity") == [
-        ("humidity", NOON, {"humidity": 99, "tempf": 41.0, "time": NOON})
+        ("humidity", NOON, {"humidity": 99, "tempf": 41.0, "time": NOON, "PASSKEY": "***"})
     ]
 
 
 @pytest.mark.parametrize("name", ["PASSWORD", "api_key", "siteAuthenticationKey", "token", "wifi%5Bpwd%5D"])
-def test_a_credential_in_a_form_is_not_stored(name):
+def test_a_credential_in_a_form_is_masked(name):
     form = f"{name}=123456&passengers=3".encode()
-    assert rows(form) == [("passengers", ARRIVAL, 3)]
-    assert rows(form, event=True) == [("event", ARRIVAL, {"passengers": 3})]
+    assert [value for _, _, value in rows(form)] == [3, MASKED]
+    assert [list(cells.values()) for _, _, cells in rows(form, event=True)] == [[3, "***"]]
     assert "123456" not in str(rows(form, topic="birdhouse/shed/passengers"))
     with pytest.raises(Malformed, match="no number or state"):
         rows(f"{name}=123456".encode())
@@ -201,7 +202,7 @@ def test_a_wrapped_creation_time_does_not_date_an_object_under_our_own_topic(nam
         "reset reason=4",
         "R&D room temp=21",
         "t=21.5 h=40",
-        "token=abc user=bob",
+        "mode=abc user=bob",
         "a=1&b=2\na=3&b=4",
         "mode=auto&fan=low",
     ],
@@ -217,12 +218,11 @@ def test_a_text_that_no_encoder_of_forms_writes_stays_a_text(text):
 def test_every_form_of_the_url_standard_gives_its_numbers_and_no_credential(rest):
     for form in f"temperature=21.5&humidity=40&{rest}", f"?{rest}&temperature=21.5&humidity=40":
         numbers = {"temperature": 21.5, "humidity": 40}
-        assert rows(form.encode()) == [(kind, ARRIVAL, value) for kind, value in numbers.items()]
-        assert rows(form.encode(), event=True) == [("event", ARRIVAL, numbers)]
+        assert {kind: value for kind, _, value in rows(form.encode()) if value != MASKED} == numbers
         assert rows(form.encode(), kind="humidity") == [("humidity", ARRIVAL, 40)]
-        assert rows(form.encode(), topic="birdhouse/shed/air") == [
-            ("air", ARRIVAL, numbers | {"value": None})
-        ]
+        for settings in {}, {"event": True}, {"topic": "birdhouse/shed/air"}:
+            stored = str(rows(form.encode(), **settings))
+            assert ("21.5" in stored, "***" in stored, "lip" in stored) == (True, True, False)
 
 
 def test_names_in_a_form_may_have_spaces_and_stars():
@@ -231,7 +231,7 @@ def test_names_in_a_form_may_have_spaces_and_stars():
 
 
 @pytest.mark.parametrize(
-    "text", ["key=blue", "auth=ok", "key=5", "row=2&seat=5", "state=open", "state=open&by=key", "a=1&a=2"]
+    "text", ["key=blue", "pass=ok", "key=5", "row=2&seat=5", "state=open", "state=open&by=key", "a=1&a=2"]
 )
 def test_a_body_without_a_value_for_the_named_kind_is_a_text(text):
     assert rows(text.encode(), kind="state") == [("state", ARRIVAL, {"value": text})]
