@@ -11,9 +11,9 @@ from collections import Counter
 from contextlib import suppress
 
 from gateway.messages import IgnoredTopic
-from underlay.hosting.notices import NoticeLimit
 from underlay.node import Context
 from underlay.store import prefix_end
+from underlay.support.notices import NoticeLimit
 from underlay.wording import counted
 
 TOPICS_MAX = 200

@@ -37,13 +37,13 @@ from underlay.hosting.disks.wear import Wear
 from underlay.hosting.host_time import HostTime
 from underlay.hosting.incarnation import Incarnation
 from underlay.hosting.mutual_tls import MutualTls
-from underlay.hosting.notices import NoticeLimit
 from underlay.hosting.recording import Recorder
 from underlay.hosting.streams import Streams
 from underlay.hosting.timers import Timers
 from underlay.kernel.dilation import monotonic, read_with_monotonic, uptime_s
 from underlay.node import Address, address
 from underlay.power.device_usage import DeviceUsage, written_bytes
+from underlay.support.notices import NoticeLimit
 from underlay.tracing.trace import (
     Event,
     MessagesSent,

@@ -20,10 +20,10 @@ from functools import partial
 
 from underlay.hosting import descriptors
 from underlay.hosting.internal_errors import log_if_it_fails
-from underlay.hosting.notices import NoticeLimit
 from underlay.security.access import Access
 from underlay.security.owner import from_owner, is_loopback
 from underlay.security.tls import HandshakeFailed
+from underlay.support.notices import NoticeLimit
 
 _TLS_HANDSHAKE = b"\x16"
 _ACCEPT_PAUSE_S = 0.1

@@ -14,8 +14,8 @@ from typing import Literal, NamedTuple
 
 import msgspec
 
-from underlay.hosting.notices import NoticeLimit
 from underlay.kernel.dilation import unix_s
+from underlay.support.notices import NoticeLimit
 
 SENDERS_MAX = 100
 SHOWN_S = 86_400.0

@@ -6,6 +6,7 @@
 - Periods of time, and running totals over time: `intervals`, `accumulators`
 - Fewer pauses of Python's garbage collector: `garbage_collection`
 - Worker processes and Dask: `pool`, `dask_cluster`, `dask_release`
+- How often a log repeats a message: `notices`
 - The stage that long work has reached: `stages`
 - A library that may be missing, and how to install it: `packages`, `install_hints`
 - The command that starts this installation: `launcher`
