@@ -39,7 +39,7 @@ from gateway.service.ports import chosen_ports
 from tests.launcher import BIRDHOUSE
 from tests.ports import free_port
 from underlay.hosting.loopback import LocalDevices
-from underlay.security.credentials import Role
+from underlay.security.credentials import Role, token_file
 
 DEVICES = 20
 START_S = 1_704_067_200
@@ -94,7 +94,8 @@ def serving(*, tls: bool) -> Iterator[Service]:
             network = site.addresses["store1"].rpartition(".")[0]
             addresses = {**site.addresses, machine.cluster.gateways[0]: f"{network}.4"}
             site = msgspec.structs.replace(site, identity=None, addresses=addresses)
-            service = Service(ApiClient([url]), ("--at", url))
+            options = "--at", url, "--token-file", str(token_file(machine.tokens, Role.ADMIN))
+            service = Service(ApiClient([url], machine.credentials.tokens[Role.ADMIN]), options)
         with machine.claim(), LocalDevices(site) as devices:
             devices.start()
             request(service, "GET", "/readyz")

@@ -335,7 +335,7 @@ class Latest(msgspec.Struct, frozen=True):
 
 
 class DeviceProblem(msgspec.Struct, frozen=True):
-    """The last message of a device and kind, if it was refused or had no value."""
+    """The last message of a device and kind, if it was refused, had no value, or an alert cannot judge it."""
 
     state: Literal["refused", "no-value"]
     kind: str
@@ -349,7 +349,7 @@ class DeviceProblem(msgspec.Struct, frozen=True):
     is_routine: bool = False
     """Whether a working device may send such a message. It then counts only while no readings come."""
     is_repeated: bool = False
-    """Whether an earlier message of its kind was bad too, with no valid reading in between."""
+    """Whether such a message came again after the device had sent a valid reading of another kind."""
     reading_id: str = ""
     """The id of a stored reading that an alert cannot judge. Empty for other problems."""
 
