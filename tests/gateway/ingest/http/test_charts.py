@@ -174,8 +174,16 @@ def test_neither_of_two_states_is_taken_for_the_value(sent):
 @pytest.mark.parametrize("valid", [20, {"value": 20, "unit": "C"}, {"value": "open"}, True])
 @pytest.mark.parametrize(
     "failed",
-    [None, {"value": None}, decode(GAP_PAYLOAD), {"temperature": None, "rssi": -70}, {"value": nan}],
-    ids=["null", "null value", "gap record", "beside another field", "NaN"],
+    [
+        None,
+        {"value": None},
+        decode(GAP_PAYLOAD),
+        {"temperature": None, "rssi": -70},
+        {"value": nan},
+        nan,
+        {"value": "NaN"},
+    ],
+    ids=["null", "null value", "gap record", "beside another field", "NaN value", "NaN", "NaN as text"],
 )
 def test_a_line_breaks_at_the_first_of_each_run_of_failed_readings(valid, failed):
     chart = chart_of(entries_of([failed, valid, valid, failed, failed, valid, failed]))
