@@ -72,6 +72,13 @@ class Offered(Message, frozen=True, array_like=True, tag=1):
     """The fields that the message has as null (`Decoder.nulls`)."""
 
 
+class Withdrawn(Message, frozen=True, array_like=True, tag=12):
+    """The sender of an `Offered` has disconnected, so it will not get the acknowledgement."""
+
+    transport = "local"
+    token: int
+
+
 class OfferedLetter(Message, frozen=True, array_like=True, tag=11):
     """An endpoint submits a message that has no reading. The reply is `Judged`, with one decision."""
 

@@ -64,6 +64,7 @@ from gateway.messages import (
     Refused,
     Skipped,
     Told,
+    Withdrawn,
 )
 from gateway.observations.times import gateway_time
 from gateway.observations.validation import EVENT_S_MAX, Limits
@@ -296,6 +297,8 @@ class Gateway(Node):
             case Offered():
                 with self._registry.batch():
                     self._replier.on_offered(ctx, sender, message)
+            case Withdrawn(token):
+                self._replier.runs.withdraw((sender, token))
             case HandOn() | Part():
                 self._replier.on_handed_on(ctx, sender, message)
             case Unreadable():

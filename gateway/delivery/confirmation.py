@@ -21,7 +21,7 @@ from gateway.delivery.shared_runs import SharedRuns
 from gateway.delivery.spool import RETRY_AFTER_S, Spool
 from gateway.delivery.undated import SharedDates, needs_shared_date
 from gateway.messages import Decision, Unidentified
-from gateway.observations.returns import timed_states
+from gateway.observations.returns import timed_readings
 from gateway.observations.validation import KIND, NAME, UNNUMBERED
 from underlay.node import Context, Timer
 
@@ -31,7 +31,7 @@ STORE_BYTES_PER_S_MIN = 100_000
 """The wait grows with the spool at this rate, so that a camera need not send its photograph again."""
 CHECK_S = 0.25
 CHECK: Timer = "confirmations"
-_SLOW = "the store has not confirmed the observation in time"
+SLOW = "the store has not confirmed the observation in time"
 
 
 class Admission(NamedTuple):
@@ -82,8 +82,9 @@ class Confirmations:
         """Requests and positions, by fingerprint."""
 
     @property
-    def has_peers(self) -> bool:
-        return bool(self._peers)
+    def shared_runs(self) -> SharedRuns | None:
+        """None unless the gateway has peers."""
+        return self._runs if self._peers else None
 
     def submit(
         self,
@@ -104,7 +105,7 @@ class Confirmations:
         request = self._open(ctx, [observation.id for observation in observations], respond)
         devices = dict.fromkeys(observation.id.device for observation in observations)
         outages = {device: self._outage(device) for device in devices}
-        shared = _valid_states(observations) if shares_runs else set()
+        shared = _valid_timed_readings(observations) if shares_runs else set()
         states: dict[str, list[int]] = {}
         for position, observation in enumerate(observations):
             problem = outages[observation.id.device]
@@ -119,7 +120,7 @@ class Confirmations:
                 self._await(ctx, request, position, admission)
         for positions in states.values():
             readings = [observations[position] for position in positions]
-            self._runs.agree(ctx, readings, partial(self._on_ordered, ingest, request, positions))
+            self._runs.date(ctx, readings, partial(self._on_ordered, ingest, request, positions))
 
     def submit_letter(self, ctx: Context, admit: Callable[[Context], Admission], respond: Respond) -> None:
         """Like `submit`, for the dead letter of input that could not be decoded."""
@@ -154,7 +155,7 @@ class Confirmations:
                 if problem:
                     self._refuse(ctx, request, position, problem)
                 elif is_overdue:
-                    self._refuse(ctx, request, position, _SLOW)
+                    self._refuse(ctx, request, position, SLOW)
         if self._requests:
             ctx.set_timer(CHECK, CHECK_S)
 
@@ -193,7 +194,7 @@ class Confirmations:
         if position not in request.unsettled:
             return
         if observation is None:
-            self._refuse(ctx, request, position, _SLOW)
+            self._refuse(ctx, request, position, SLOW)
         else:
             self._await(ctx, request, position, ingest(ctx, observation))
 
@@ -226,11 +227,11 @@ class Confirmations:
             request.respond(ctx, decisions_in_order)
 
 
-def _valid_states(message: Sequence[Observation]) -> set[int]:
-    """The positions of the timed states, except those whose names make them dead letters."""
+def _valid_timed_readings(message: Sequence[Observation]) -> set[int]:
+    """The positions of the timed readings, except those whose names make them dead letters."""
     return {
         position
-        for (device, kind), positions in timed_states(message).items()
+        for (device, kind), positions in timed_readings(message).items()
         if NAME.match(device) and KIND.match(kind)
         for position in positions
     }

@@ -153,6 +153,21 @@ def numeric_fields(fields: dict[Any, Any]) -> list[Any]:
     ]
 
 
+def state_of(kind: str, payload: bytes) -> str | None:
+    """A reading's value as text, if it is a state: a boolean, a word, or 0 or 1 without a unit.
+
+    >>> values = True, {"value": "open"}, {"value": 0.0}, 2, {"value": 1, "unit": "mm"}, {"value": "1:30"}
+    >>> [state_of("door", msgspec.msgpack.encode(value)) for value in values]
+    ['1', 'open', '0', None, None, None]
+    """
+    value = decode_reading(kind, payload)
+    if isinstance(value, dict) and value and "unit" not in value:
+        value = value["value"] if "value" in value else next(iter(value.values()))
+        if isinstance(value, str) and value[:1].isalpha():
+            return value
+    return str(int(value)) if value in (0, 1) else None
+
+
 def _is_measurement(kind: str, measured: Measurement, fields: dict[Any, Any]) -> bool:
     """Whether a payload is a built-in sensor's `Measurement`.
 

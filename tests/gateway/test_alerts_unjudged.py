@@ -9,10 +9,11 @@ from msgspec.structs import replace
 from edge.observation import Observation, ObservationId
 from gateway.delivery.destinations.webhook_messages import message_of, unjudged_notice
 from gateway.delivery.routing.routes import Condition, Route
-from gateway.messages import Devices
+from gateway.messages import Devices, Offered
 from gateway.observations.readings import JPEG_START
 from gateway.peers import merge
 from tests.gateway.alert_site import Site
+from tests.gateway.scene import ToGateway
 from underlay.data.tables.parsing.cells import GAP_FIELDS
 
 ABOVE = Condition(above=30)
@@ -185,3 +186,12 @@ def test_a_receiver_cannot_take_the_notice_for_a_reading_or_a_change():
     assert (message["event"], message["device"], message["t_event"]) == ("unjudged", "nest", 60.0)
     assert message["alert"] == {"kind": "rain", "condition": "value above 10", "reason": "why"}
     assert message.keys().isdisjoint({"kind", "value", "condition"})
+
+
+def test_a_null_that_is_not_stored_is_reported_too():
+    site = site_of("a")
+    site.send()
+    battery, null = replace(site.reading(), kind="battery"), site.reading(GAP_FIELDS)
+    site.world.inject("a/endpoint", ToGateway(Offered(0, "http", (battery,), nulls=(null,))))
+    site.run(1)
+    assert site.texts == ["nest: temperature (cannot judge celsius above 30: the reading has failed)"]

@@ -94,3 +94,9 @@ async def decompressed(chunks: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
                 rest = stream.unused_data if stream.eof else stream.unconsumed_tail
     if not stream.eof:
         raise zlib.error("it is truncated")
+
+
+async def until_disconnected(request: Request) -> None:
+    """Wait until the client has left. Any unread part of the body is discarded."""
+    while (await request.receive())["type"] != "http.disconnect":
+        pass

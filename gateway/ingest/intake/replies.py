@@ -27,9 +27,10 @@ from gateway.devices.values import has_value
 from gateway.events import SpoolFull
 from gateway.ingest.intake.admission import Admitter
 from gateway.ingest.intake.backoff import Backoff
+from gateway.ingest.intake.request_runs import RequestRuns
 from gateway.ingest_log import IngestLog
 from gateway.messages import NODE, DeadLetter, Decision, HandedOn, HandOn, Judged, Offered, OfferedLetter
-from gateway.observations.returns import Returns
+from gateway.observations.returns import timed_readings
 from gateway.observations.times import gateway_time
 from underlay.messages import Message
 from underlay.node import Address, Context
@@ -72,10 +73,12 @@ class Replier:
         self._keep_dead_letters = keep_dead_letters
         self._parts = PartAssembler()
         self._backoff = Backoff()
-        self._returns = Returns()
+        self.runs = RequestRuns(confirmations.shared_runs if acknowledge_stored else None)
 
     def on_offered(self, ctx: Context, sender: Address, message: Offered) -> None:
         """Reply to an endpoint with a decision for each observation, once the accepted ones are durable."""
+
+        admitted: list[Observation] = []
 
         def describe(failed: Observation) -> None:
             topic = message.subject.topic
@@ -83,6 +86,7 @@ class Replier:
             self._registry.problems.describe(failed.id.device, failed.kind, topic, text)
 
         def ingest(ctx: Context, observation: Observation) -> Admission:
+            admitted.append(observation)
             admission = self._admitter.admit(ctx, message.door, observation)
             if message.sample and admission.decision.outcome == "kept" and not has_value(observation):
                 describe(observation)
@@ -92,7 +96,7 @@ class Replier:
             for null in message.nulls:
                 # The endpoint has checked only that the sender may write to the devices of its readings.
                 is_own = any(each.id.device == null.id.device for each in message.observations)
-                if is_own and self._registry.skipped_null(null, ctx.now):
+                if is_own and self._admitter.note_null(ctx, null):
                     describe(null)
             ctx.when_durable(DurableReply(sender, Judged(message.token, decisions)))
 
@@ -101,11 +105,16 @@ class Replier:
         named = message.subject.device, message.subject.kind
         if all((observation.id.device, observation.kind) != named for observation in message.observations):
             self._registry.problems.end(*named)
-        observations: Sequence[Observation] = message.observations
-        shares_runs = not message.is_ordered and self._acknowledge_stored and self._confirmations.has_peers
-        if not message.is_ordered and not shares_runs:
-            observations = self._returns.in_order(observations, ctx.now)
-        self._decide(ctx, message.door, observations, ingest, respond, shares_runs=shares_runs)
+        if message.is_ordered or not timed_readings(message.observations):
+            self._decide(ctx, message.door, message.observations, ingest, respond)
+        else:
+            request = sender, message.token
+
+            def finish(ctx: Context, decisions: tuple[Decision, ...]) -> None:
+                self.runs.finish(ctx, request, admitted, decisions, respond)
+
+            observations = self.runs.begin(request, message.observations, ctx.now)
+            self._decide(ctx, message.door, observations, ingest, finish, shares_runs=bool(self.runs.shared))
         self._pump(ctx)
 
     def on_observed(self, ctx: Context, sender: Address, message: Observed) -> None:

@@ -9,5 +9,6 @@ Start with `endpoint`, which chooses between the two.
 - Does anybody receive a message that no source reads? `subscribers`.
 - How is the user's broker read? `remote`, with `claim` and `deliveries`.
 - Is a message a copy or a replay? `subscriptions` and `repeats`.
+- Has a state returned, or is it resent? `session_runs`.
 - How does it reach the gateway node? `intake`.
 """

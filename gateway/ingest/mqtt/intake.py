@@ -164,12 +164,16 @@ class Intake:
     The node must forward the gateway's replies and the timers, and must limit how much it submits.
     """
 
-    def __init__(self, sources: Sequence[Source], client: Client[Context]) -> None:
+    def __init__(
+        self, sources: Sequence[Source], client: Client[Context], *, orders_states: bool = True
+    ) -> None:
         self._all_sources = sources
         any_sets_repeats = any(source.repeats for source in sources)
         self._sources = sources if any_sets_repeats else ()
         """Empty if no source sets `repeats`, which saves a search for each message."""
-        self._decoder_of = cache(lambda _device: Decoder(sources, own_topics=COMMANDS))
+        self._decoder_of = cache(
+            lambda _device: Decoder(sources, own_topics=COMMANDS, orders_states=orders_states)
+        )
         """One decoder per device token, so that a device cannot change the state of another's series."""
         self._repeats = Repeats(client)
         self._tokens = count()

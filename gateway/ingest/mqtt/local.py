@@ -11,7 +11,8 @@ from itertools import count
 
 from edge.mqtt.client_packets import Publication
 from edge.sink import Busy, Kept
-from gateway.ingest.mqtt.intake import NAME, STORE_LANES, Intake, Origin, Stamp
+from gateway.ingest.mqtt.intake import NAME, STORE_LANES, Contents, Intake, Origin, Stamp
+from gateway.ingest.mqtt.session_runs import Exchange, SessionRuns
 from gateway.ingest.mqtt.topics import DeviceTopics
 from gateway.messages import NODE, Ignored, Judged
 from gateway.observations.formats.source import Source
@@ -87,10 +88,11 @@ class LocalIngest(Node):
         self, connect: Callable[[int], Client[Context]], sources: Sequence[Source], limits: Limits
     ) -> None:
         self._client = connect(STORE_LANES)
-        self._intake = Intake(sources, self._client)
+        self._intake = Intake(sources, self._client, orders_states=False)
+        self._runs = SessionRuns()
         self._topics = DeviceTopics(sources)
         self._limits = limits
-        self._stamps = BoundedMap[tuple[bytes, int], tuple[Stamp, int | None]](_EXCHANGES_MAX)
+        self._stamps = BoundedMap[Exchange, tuple[Stamp, int | None]](_EXCHANGES_MAX)
         """By client and packet identifier. With QoS 2, the session's number accompanies the stamp."""
         self._sessions = BoundedMap[bytes, int](_EXCHANGES_MAX)
         self._session_numbers = count(1)
@@ -103,6 +105,7 @@ class LocalIngest(Node):
                 self._report_refusal(ctx, topic, principal, reason, b"")
             case Completed(client, packet_id):
                 self._stamps.pop((client, packet_id), None)
+                self._runs.acknowledge((client, packet_id), ctx.now)
             case SessionStarted(client):
                 self._sessions.pop(client, None)
             case Judged() | Kept() | Busy():
@@ -149,15 +152,25 @@ class LocalIngest(Node):
             return
         if contents.unreadable and not contents.unreadable.state:  # No source reads its topic.
             ctx.send(address(ctx.device, NODE), Ignored(publication.topic))
-        if publication.qos:
-            exchange = message.client, publication.packet_id
-            session = self._session_number(message.client) if publication.qos == 2 else None
-            first_stamp, first_session = self._stamps.get(exchange, (None, None))
-            repeats_qos2_identifier = session is not None and session == first_session
-            if publication.duplicate or repeats_qos2_identifier:
-                contents = contents.redelivered(first_stamp)
-            self._stamps.put(exchange, (contents.stamp(), session))
+        contents = self._dated(ctx, message.client, publication, contents)
         self._intake.submit(ctx, contents, lambda ctx: ctx.send(sender, Decided(token)))
+
+    def _dated(self, ctx: Context, client: bytes, publication: Publication, contents: Contents) -> Contents:
+        """Give a resent message the times of its first attempt, and date the states of any other."""
+        exchange = client, publication.packet_id
+        session = self._session_number(client)
+        first_stamp, first_session = self._stamps.get(exchange, (None, None))
+        dated = contents
+        if publication.duplicate or (publication.qos == 2 and session == first_session):
+            dated = contents.redelivered(first_stamp)
+        if dated is contents:
+            observations = self._runs.date(contents.observations, session, exchange, ctx.now)
+            dated = contents._replace(observations=tuple(observations))
+        if publication.qos:
+            self._stamps.put(exchange, (dated.stamp(), session if publication.qos == 2 else None))
+        else:  # It is never resent.
+            self._runs.acknowledge(exchange, ctx.now)
+        return dated
 
     def _report_refusal(
         self, ctx: Context, topic: str, principal: Principal, reason: str, payload: bytes

@@ -49,7 +49,7 @@ from gateway.observations.formats.timestamps import (
 )
 from gateway.observations.formats.values import stated_time
 from gateway.observations.readings import GAP_PAYLOAD, JPEG_START, json_value
-from gateway.observations.returns import Returns
+from gateway.observations.recent_runs import RecentRuns
 from gateway.observations.times import SKEW_S_MAX, UNIX_S_MIN, gateway_time
 from gateway.observations.validation import UNNUMBERED, Limits
 from underlay.data.tables.parsing.cells import GAP_FIELDS
@@ -94,7 +94,7 @@ class Decoder:
     """The decoder of one endpoint. In all methods, `now` is the gateway's clock.
 
     `own_topics` is a regular expression for the topics of the gateways' output, which are not malformed.
-    Without `orders_states`, it is left to the gateway to date a state that returns (`Offered.is_ordered`).
+    With `orders_states`, it dates the states that return. That suits messages that a broker has acknowledged.
     """
 
     def __init__(
@@ -107,7 +107,7 @@ class Decoder:
         self._arrival_ms = BoundedMap[tuple[str, str], int](_SERIES_MAX)
         """The last time given to a reading of each device and kind."""
         self._last_arrival_s = 0.0
-        self._returns = Returns() if orders_states else None
+        self._runs = RecentRuns() if orders_states else None
         self._contacts = LastContacts()
         self._object_topics = BoundedMap[str, None](_SERIES_MAX)
         """The topics of JSON objects whose sender may also publish each field alone."""
@@ -140,7 +140,7 @@ class Decoder:
         return self._in_order(self._decode_media(media_type, body, now, unix_now), now)
 
     def _in_order(self, message: list[Observation], now: float) -> list[Observation]:
-        return self._returns.in_order(message, now) if self._returns else message
+        return self._runs.add(message, now) if self._runs else message
 
     def _decode_media(self, media_type: str, body: bytes, now: float, unix_now: float) -> list[Observation]:
         if media_type == MSGPACK:

@@ -14,6 +14,7 @@ from gateway.observations.readings import json_value
 
 NOON = 1_748_779_200
 TOPIC = "birdhouse/sink/leak"
+STATES = st.sampled_from(["dry", "damp", "wet"])
 
 
 def item(value, second=0):
@@ -40,15 +41,45 @@ def stored(*messages, topic=TOPIC, sources=(), pause_s=0.1):
     [
         ([1, 0, 1], [(0, 1), (0, 0), (1, 1)]),
         ([1, 0, 1, 1], [(0, 1), (0, 0), (1, 1)]),
-        ([1, 0, 1, 7, 0], [(0, 1), (0, 0), (1, 1), (2, 7), (3, 0)]),
+        ([True, False, True], [(0, True), (0, False), (1, True)]),
+        (
+            ["up", "down", "up", "stuck", "down"],
+            [(0, "up"), (0, "down"), (1, "up"), (2, "stuck"), (3, "down")],
+        ),
         ([1, 1, 0, 0], [(0, 1), (0, 0)]),
         ([1, 2, 3], [(0, 1), (0, 2), (0, 3)]),
+        ([20.5, 20.7, 20.5, 20.9], [(0, 20.5), (0, 20.7), (0, 20.9)]),
+        ([0, 1, 2, 0, 1, 2], [(0, 0), (0, 1), (0, 2)]),
+        ([0.2, 0, 1, 0, 0.2], [(0, 0.2), (0, 0), (0, 1)]),
+        (["1:30", "1:31", "1:30"], [(0, "1:30"), (0, "1:31")]),
     ],
 )
 def test_only_a_return_and_the_changes_after_it_are_dated_later(values, expected):
     items = list(map(item, values))
     assert stored(*items) == expected
     assert stored(items) == expected
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "count"),
+    [
+        ({"value": 1, "battery": 87}, {"value": 0, "battery": 87}, 3),
+        ({"state": "open"}, {"state": "closed"}, 3),
+        ({"wet": True, "rssi": -70}, {"wet": False, "rssi": -71}, 3),
+        ({"value": 1, "unit": "mm"}, {"value": 0, "unit": "mm"}, 2),
+        ({"value": 0, "temperature": 20.5}, {"value": 0, "temperature": 20.7}, 2),
+        ({"x": 1, "y": 0}, {"x": 0, "y": 1}, 2),
+    ],
+)
+def test_an_object_returns_only_if_its_value_is_a_state_that_changes(first, second, count):
+    assert len(stored(*({"time": NOON} | fields for fields in (first, second, first)))) == count
+
+
+@given(st.lists(st.tuples(st.integers(0, 2), st.integers(2, 5)), min_size=1, max_size=8), st.data())
+def test_a_measurement_is_stored_once_at_its_time_in_whatever_order_it_is_resent(readings, data):
+    items = [item(value, second) for second, value in readings]
+    resent = data.draw(st.lists(st.lists(st.sampled_from(items), min_size=1, max_size=4), max_size=8))
+    assert sorted(stored(*items, *resent)) == sorted({(1000 * second, value) for second, value in readings})
 
 
 def test_the_time_of_generation_orders_values_with_one_time_and_is_the_same_in_a_retry():
@@ -87,7 +118,7 @@ def test_equal_events_are_no_states():
     )
 
 
-@given(st.lists(st.tuples(st.integers(0, 2), st.integers(0, 2)), min_size=1, max_size=12), st.data())
+@given(st.lists(st.tuples(st.integers(0, 2), STATES), min_size=1, max_size=12), st.data())
 def test_every_change_is_stored_once_in_order_however_often_a_message_is_retried(readings, data):
     readings.sort(key=lambda reading: reading[0])
     items = [item(value, second) for second, value in readings]
@@ -102,8 +133,8 @@ def test_a_batch_continues_the_message_before_it():
 
 
 def test_a_batch_that_reaches_into_the_next_second_is_retried_with_the_same_times():
-    batch = [item(1), item(7), item(5, second=1)]
-    expected = [(0, 1), (0, 0), (1, 1), (2, 7), (1000, 5)]
+    batch = [item(1), item("stuck"), item(0, second=1)]
+    expected = [(0, 1), (0, 0), (1, 1), (2, "stuck"), (1000, 0)]
     assert stored(item(1), item(0), batch, batch) == expected
 
 
@@ -113,11 +144,11 @@ def test_a_backlog_in_several_messages_is_sent_again_from_its_start():
 
 
 def test_a_retry_may_be_longer_than_what_a_run_remembers():
-    batch = [item(value % 70) for value in range(100)]
+    batch = [item(f"mode{value % 70}") for value in range(100)]
     assert len(stored(batch, batch)) == 100
 
 
-@given(st.lists(st.integers(0, 2), min_size=1, max_size=8), st.data())
+@given(st.lists(STATES, min_size=1, max_size=8), st.data())
 def test_the_last_value_is_the_latest_however_the_readings_are_batched(values, data):
     items, batches = list(map(item, values)), []
     while items:

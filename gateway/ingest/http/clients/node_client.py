@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Coroutine, Sequence
 from typing import Any
 
 from edge.observation import Observation
@@ -24,7 +24,9 @@ from gateway.messages import (
     StoredRange,
     Subject,
     TimeRange,
+    Withdrawn,
 )
+from gateway.observations.returns import timed_readings
 from gateway.storage.deletion.messages import DeletionRequest, DeletionStep
 from gateway.storage.import_records.catalogue import Action, CatalogueRequest
 from gateway.storage.import_records.readings import AskBudgets, Import, Readings
@@ -115,22 +117,30 @@ class NodeClient(RequestTracker):
         observations: Sequence[Observation],
         subject: Subject,
         body: bytes,
-        nulls: tuple[Observation, ...] = (),
+        nulls: tuple[Observation, ...],
+        until_disconnected: Callable[[], Coroutine[None, None, None]],
     ) -> tuple[Decision, ...]:
         """Return one decision per observation, once all are durable or refused."""
-        offered = tuple(observations)
-        reply: Judged = await self._request(
-            lambda number: Offered(
-                number,
-                self.endpoint,
-                offered,
-                subject,
-                body[:SAMPLE_BYTES_MAX],
-                is_ordered=False,
-                nulls=nulls,
-            ),
-            transfers=True,
-        )
+        watcher: asyncio.Task[None] | None = None
+
+        async def withdraw(number: int) -> None:
+            await until_disconnected()
+            self._send(Withdrawn(number))
+
+        def offered(number: int) -> Offered:
+            nonlocal watcher
+            if timed_readings(observations):  # Only their retries can be mistaken for a state that returns.
+                watcher = asyncio.create_task(withdraw(number))
+            sample = body[:SAMPLE_BYTES_MAX]
+            return Offered(
+                number, self.endpoint, tuple(observations), subject, sample, is_ordered=False, nulls=nulls
+            )
+
+        try:
+            reply: Judged = await self._request(offered, transfers=True)
+        finally:
+            if watcher:
+                watcher.cancel()
         return reply.decisions
 
     async def offer_letter(self, report: Unreadable) -> tuple[Decision, ...]:

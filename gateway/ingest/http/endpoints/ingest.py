@@ -15,7 +15,7 @@ from edge.observation import Observation
 from gateway.delivery.spool import OVER_SHARE
 from gateway.ingest import cbor
 from gateway.ingest.http.auth import confine
-from gateway.ingest.http.body_reader import BodyReader
+from gateway.ingest.http.body_reader import BodyReader, until_disconnected
 from gateway.ingest.http.clients.node_client import NodeClient, NodeUnavailable
 from gateway.ingest.http.errors import Problem, json_response
 from gateway.ingest.subjects import empty_report, refusal_report, subject_of
@@ -119,7 +119,8 @@ def add_ingest(
             _check_sizes(observations, limits)
             decoder = decoder_of(request.state.principal.device)
             if observations or not subject.topic or decoder.is_repeat(subject.topic, body):
-                decisions = await node.offer(observations, subject, body, received.nulls)
+                disconnect = partial(until_disconnected, request)
+                decisions = await node.offer(observations, subject, body, received.nulls, disconnect)
             else:
                 is_read = decoder.reads(subject.topic)
                 report = empty_report(node.endpoint, received.client, subject, body, is_read=is_read)

@@ -20,6 +20,7 @@ from gateway.dashboard import page_files
 from gateway.delivery.dead_letters import Wrapped
 from gateway.delivery.routing.routes import DEAD_LETTER
 from gateway.ingest.http.answers import DeadLetterPage, StoredDeadLetter, StoredObservation
+from gateway.ingest.http.body_reader import until_disconnected
 from gateway.ingest.http.clients.node_client import NodeClient
 from gateway.ingest.http.errors import Problem, json_response, tagged_response
 from gateway.ingest.http.views import state
@@ -239,13 +240,8 @@ async def _page_of_readings(node: NodeClient, wanted: TimeRange) -> Page:
 
 async def _while_connected(request: Request, read: Awaitable[T]) -> T:
     """Cancel a long read if its client leaves, so that retries and reloads do not pile up."""
-
-    async def disconnect() -> None:
-        while (await request.receive())["type"] != "http.disconnect":
-            pass
-
     reading = asyncio.ensure_future(read)
-    leaving = asyncio.ensure_future(disconnect())
+    leaving = asyncio.ensure_future(until_disconnected(request))
     try:
         await asyncio.wait([reading, leaving], return_when=asyncio.FIRST_COMPLETED)
         if not reading.done():

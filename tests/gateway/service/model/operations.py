@@ -60,6 +60,21 @@ def retry_through_every_gateway(driver: Driver) -> None:
 
 
 @operation
+def resend_readings_of_one_second(driver: Driver) -> None:
+    """A sensor is faster than its clock. It has several requests in flight, and resends in any order."""
+    messages, rng = driver.messages, driver.rng
+    for protocol in PROTOCOLS:
+        series, t_event = messages.number(), messages.past_s()
+        second = [
+            messages.reading(messages.number(series.kind, series.device), t_event=t_event) for _ in range(3)
+        ]
+        for in_flight in (len(second), 1, len(second)):
+            attempts = [(message, protocol, driver.any_host()) for message in rng.sample(second * 2, 5)]
+            with ThreadPoolExecutor(in_flight) as senders:
+                list(senders.map(lambda attempt: driver.send(*attempt), attempts))
+
+
+@operation
 def send_from_a_wrong_clock(driver: Driver) -> None:
     messages, future_s = driver.messages, int(time.time()) + 10 * 3600
     for numbered in (False, True):
