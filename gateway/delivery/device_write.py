@@ -90,6 +90,19 @@ class DeviceWrite:
                 del wanted[:covered_count]
         return values
 
+    def vacate(self, key: bytes, value: bytes, *, pack: bool) -> bool:
+        """Plan to remove what `read` found at a key, so that `add` can store `value` there.
+
+        Return False if that is impossible: only a packed row can replace a packed row.
+        """
+        if key in self._loose:
+            self.commands.append((b"DEL", key))
+            self.watched.append(key)
+        elif not (pack and packable(key, value)):
+            return False
+        self._conflicts_with_undo = True
+        return True
+
     def add(
         self, new: Mapping[bytes, bytes], known: Mapping[bytes, bytes], *, pack: bool = False
     ) -> Script[None]:

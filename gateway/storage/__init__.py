@@ -12,6 +12,6 @@ Access to the store:
 - How are dependent commands written? Start with `script`.
 - How is an observation read? `reader`. `large_observations` handles those that need several commands.
 - How are keys found in all slots? `slots`.
-- When are two observations one record? `identity`.
+- When are two observations one record? `identity`, with `instants`.
 - Is the store available? `monitor`.
 """

@@ -15,9 +15,14 @@ readings that it finds permanent, so that undoing an import does not delete them
 from __future__ import annotations
 
 from bisect import bisect_right
+from itertools import chain
 
+from msgspec.structs import replace
+
+from edge.observation import Observation
 from gateway.delivery.device_write import DeviceWrite, TooManyBlocks, are_outside_blocks
-from gateway.storage.identity import is_stored_as, live_keys
+from gateway.storage.identity import content_of, is_imported_as, is_stored_as, live_keys, repeats
+from gateway.storage.instants import delay_ms, next_key, read_instant
 from gateway.storage.large_observations import stored_alternate_keys, stored_observation, stored_time_s
 from gateway.storage.retention import claims
 from gateway.storage.retention.recording import Recorder
@@ -60,7 +65,7 @@ def _append(ctx: Context, recorder: Recorder, device: str, items: _Items) -> Scr
     keys = list(values)
     has_repeated_key = len(keys) < len(items)
     is_large = len(values[keys[0]]) > INLINE_BYTES_MAX
-    if has_repeated_key or is_large:
+    if has_repeated_key or is_large or any(map(_is_moved, values.values())):
         return False
     revision, may_be_claimed = yield from claims.reach(device, keys)
     reader = SeriesReader(revision)
@@ -105,22 +110,30 @@ def _merge(
 ) -> Script[list[bytes]]:
     """Store the readings that are new, and return the key of each reading. A conflict makes it start over."""
     first_key, _ = items[0]
-    candidates = [[key, *_other_keys(key, value)] for key, value in items]
+    readings = [stored_observation(value) for _, value in items]
+    candidates = [
+        [key, *(live_keys(reading) if reading else stored_alternate_keys(key, value))]
+        for (key, value), reading in zip(items, readings, strict=True)
+    ]
     while True:
         revision = yield (b"BH.REVISION", first_key), ROUTE_BY_KEY
         write = DeviceWrite(ctx, recorder, device, SeriesReader(revision, has_blocks=has_blocks))
-        stored = yield from write.read([key for keys in candidates for key in keys])
+        stored = yield from write.read([*chain(*candidates), *map(next_key, filter(None, readings))])
         taken = dict(stored)
         places: list[bytes] = []
-        for (_, value), keys in zip(items, candidates, strict=True):
+        known: dict[bytes, bytes] = {}
+        for (_, value), reading, keys in zip(items, readings, candidates, strict=True):
             place = _place_of(value, keys, taken)
+            if reading and place not in taken and has_blocks:
+                equal = yield from write.read((yield from _keys_at_other_time(reading, stored)))
+                known |= equal
+                taken |= equal
+                place = max(equal, default=place)
             places.append(place)
             # Later readings of this batch must see this key as taken.
             taken.setdefault(place, value)
-        yield from write.add(
-            new={key: taken[key] for key in places if key not in stored},
-            known={key: stored[key] for key in places if key in stored},
-        )
+        known |= {key: stored[key] for key in places if key in stored}
+        yield from write.add({key: taken[key] for key in places if key not in known}, known)
         committed = yield from write.commit()
         if committed:
             return places
@@ -141,8 +154,23 @@ def _place_of(value: bytes, keys: list[bytes], taken: dict[bytes, bytes]) -> byt
     return next((key for key in keys if key not in taken), keys[-1])
 
 
-def _other_keys(key: bytes, value: bytes) -> list[bytes]:
-    observation = stored_observation(value)
-    if observation:
-        return live_keys(observation)
-    return stored_alternate_keys(key, value)
+def _is_moved(value: bytes) -> bool:
+    reading = stored_observation(value)
+    return reading is not None and delay_ms(reading) > 0
+
+
+def _keys_at_other_time(reading: Observation, stored: dict[bytes, bytes]) -> Script[list[bytes]]:
+    """The keys that hold a reading with another time than it has now (`gateway.storage.instants`)."""
+    if delay_ms(reading):
+        # It is the nth return of its instant, so an import has it if that has n repeated rows there.
+        original = replace(reading, t_event=reading.t_gen)
+        instant = yield from read_instant(original)
+        rows = {key: row for key, row in instant.items() if key.startswith(original.key())}
+        if len(rows) - len(set(map(content_of, rows.values()))) >= delay_ms(reading):
+            return [key for key, row in rows.items() if is_imported_as(row, original)]
+    elif reading.key() in stored:
+        follower = stored_observation(stored.get(next_key(reading)))
+        if follower and follower.t_gen != follower.t_event:
+            instant = yield from read_instant(reading)
+            return [key for key, row in instant.items() if repeats(reading, row)][:1]
+    return []

@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from itertools import groupby
 from typing import NamedTuple
 
 import msgspec
 import numpy as np
 
+from edge.observation import Observation
 from gateway.imports.client.columns import Columns, stretches
 from gateway.observations.readings import GAP_PAYLOAD
 from gateway.storage.import_records.readings import BLOCK_READINGS_MAX, BLOCKS_MAX, READINGS_MAX, Imported
 from gateway.storage.import_records.tables import REMAINDER_KIND
-from gateway.storage.series.block import ENTRY_BYTES_MAX, Block, Coded, reading_mask
+from gateway.storage.series.block import ENTRY_BYTES_MAX, Block, Coded, Integers, reading_mask
 from gateway.storage.series.codec import ROWS_MAX, encode_blocks
 from gateway.storage.series.keys import BlockKey
 from kv.limits import INLINE_BYTES_MAX
@@ -25,6 +27,8 @@ BLOCK_ROWS_MIN = 30
 _ENVELOPE_BYTES = 160
 """An encoded observation is at most this much longer than its shape."""
 _FILLED_BYTES = INLINE_BYTES_MAX * 9 // 10
+_Row = tuple[Observation, tuple[int, int]]
+"""A reading with its copy number and its number of twins."""
 
 
 class Body(NamedTuple):
@@ -51,9 +55,7 @@ def bodies(parts: Iterable[Columns]) -> Iterator[Body]:
         block_rows = np.flatnonzero(goes_in_block)
         for series in stretches(codes[block_rows]):
             yield from blocks.add(columns.take(block_rows[series]))
-        other_rows = np.flatnonzero(~goes_in_block)
-        for start in range(0, len(other_rows), READINGS_MAX):
-            yield from rows.add(columns.take(other_rows[start : start + READINGS_MAX]))
+        yield from rows.add(_single_rows(columns, np.flatnonzero(~goes_in_block)))
     yield from blocks.flush()
     yield from rows.flush()
 
@@ -109,16 +111,22 @@ class _Rows:
         self._devices: set[str] = set()
         self._size_bytes = self._twins = 0
 
-    def add(self, columns: Columns) -> Iterator[Body]:
-        counts = columns.facts[["copy", "twins"]].tolist()
-        for observation, (copy, twins) in zip(columns.observations(), counts, strict=True):
-            self._rows.append(Imported(observation, copy))
-            self._devices.add(observation.id.device)
-            self._size_bytes += len(observation.payload) + _ENVELOPE_BYTES
-            if observation.kind != REMAINDER_KIND and observation.payload != GAP_PAYLOAD:
-                self._twins += twins
-            is_full = len(self._rows) == READINGS_MAX or self._size_bytes > REQUEST_BYTES
-            if is_full or len(self._devices) == REQUEST_DEVICES_MAX:
+    def add(self, rows: Iterable[_Row]) -> Iterator[Body]:
+        """Add readings. Those with one key go into one request if they fit."""
+        for _, group in groupby(rows, lambda row: row[0].key()):
+            shared = list(group)
+            size_bytes = sum(len(observation.payload) + _ENVELOPE_BYTES for observation, _ in shared)
+            if len(self._rows) + len(shared) > READINGS_MAX or self._size_bytes + size_bytes > REQUEST_BYTES:
+                yield from self.flush()
+            for observation, (copy, twins) in shared:
+                self._rows.append(Imported(observation, copy))
+                self._devices.add(observation.id.device)
+                self._size_bytes += len(observation.payload) + _ENVELOPE_BYTES
+                if observation.kind != REMAINDER_KIND and observation.payload != GAP_PAYLOAD:
+                    self._twins += twins
+                if len(self._rows) == READINGS_MAX or self._size_bytes > REQUEST_BYTES:
+                    yield from self.flush()
+            if len(self._devices) >= REQUEST_DEVICES_MAX:
                 yield from self.flush()
 
     def flush(self) -> Iterator[Body]:
@@ -128,6 +136,12 @@ class _Rows:
         self._devices = set()
         self._size_bytes = 0
         self._twins = 0
+
+
+def _single_rows(columns: Columns, rows: Integers) -> Iterator[_Row]:
+    for start in range(0, len(rows), READINGS_MAX):
+        part = columns.take(rows[start : start + READINGS_MAX])
+        yield from zip(part.observations(), part.facts[["copy", "twins"]].tolist(), strict=True)
 
 
 def _block_of(columns: Columns) -> Block:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import closing
 from datetime import UTC, datetime
 
@@ -17,7 +17,6 @@ from gateway.observations.formats.decoder import JSON
 from gateway.storage.deletion import messages as deletion
 from gateway.storage.import_records.catalogue import ROUTE
 from gateway.storage.import_records.conflicts import Conflict, Conflicts
-from gateway.storage.import_records.tables import REMAINDER_KIND
 from underlay.data.tables.ambiguity import Ambiguous, Choice
 from underlay.wording import counted
 
@@ -37,21 +36,19 @@ def check_conflicts(client: ApiClient, readings: SortedReadings) -> None:
         raise _question(first, count)
 
 
-def delete_outdated(client: ApiClient, readings: SortedReadings) -> int:
-    """Delete the other values at the readings' instants, and return their number. Raises ImportFailed.
-
-    This precedes the upload, so that the store never has both values.
-    """
-    deleted = 0
-    devices: dict[str, None] = {}
+def find_outdated(client: ApiClient, readings: SortedReadings) -> list[deletion.PreviewPart]:
+    """The other values at the readings' instants, and their remainders. Raises ImportFailed."""
     try:
-        for found in _conflicts(client, readings):
-            # The remainders go first: only a stored reading leads to its remainder.
-            for part in sorted(found.outdated, key=lambda part: part.kind != REMAINDER_KIND):
-                count = _delete(client, part)
-                deleted += 0 if part.kind == REMAINDER_KIND else count
-                devices[part.device] = None
-        for device in devices:
+        return [part for found in _conflicts(client, readings) for part in found.outdated]
+    except ApiError as error:
+        raise ImportFailed(f"cannot compare with the stored readings: {error}") from error
+
+
+def delete_outdated(client: ApiClient, parts: Sequence[deletion.PreviewPart]) -> int:
+    """Delete those of the readings that are still stored, and return their number. Raises ImportFailed."""
+    try:
+        deleted = sum(_delete(client, part) for part in parts)
+        for device in dict.fromkeys(part.device for part in parts):
             _post(client, f"{deletion.ROUTE}/complete", deletion.Completion(device))
     except ApiError as error:
         raise ImportFailed(f"{error}; repeat the import to resume") from error

@@ -17,15 +17,16 @@ from gateway.api_client import ApiClient
 from gateway.cluster.config import DEFAULT_FOLDER
 from gateway.imports.client.capacity import check_room
 from gateway.imports.client.checking import InputFiles
-from gateway.imports.client.conflicts import check_conflicts, delete_outdated
+from gateway.imports.client.conflicts import check_conflicts, delete_outdated, find_outdated
 from gateway.imports.client.history import admin_client
 from gateway.imports.client.results import ImportFailed, ImportResult, OnProgress, Progress
 from gateway.imports.client.sorting import SortedReadings
 from gateway.imports.client.sources import catalogue_name, stated_options
 from gateway.imports.client.tables import TableReader
 from gateway.imports.client.units import check_units
-from gateway.imports.client.upload import begin, read_history, upload
+from gateway.imports.client.upload import Stored, begin, complete, read_history, upload
 from gateway.mapreduce.data.bad_rows_limit import BadRowsLimit
+from gateway.storage.deletion.messages import DIGEST_BYTES
 from gateway.storage.import_records.catalogue import ImportDescription, ImportedSource, ImportEntry
 from gateway.storage.import_records.tables import REMAINDER_KIND
 from underlay.data.tables.checking.series_tags import read_unused_tags
@@ -75,7 +76,7 @@ def import_files(
         bad_rows_max: refuse the files if they have more bad rows: a number, or a share such as `"5%"`.
             Default: 1% of the lines, and at least 100.
         keep_conflicts: accept a series with several values at one instant.
-        replace: delete the stored values that differ from the files' at the same instant.
+        replace: replace the stored values that differ from the files' at the same instant.
         allow_deletions: import even if retention then deletes readings to stay within a `keep_bytes`.
         dry_run: only read and check. This needs no store, but uses the schemas of one that runs.
         on_progress: called with an object that has `phase`, `done` and `total`.
@@ -159,13 +160,44 @@ def run_import(
                 interval_series=tuple(sorted(reader.interval_series)),
             )
             import_id = begin(client, description, readings.digest.digest(), entries, announce)
-            replaced = delete_outdated(client, readings) if replace else 0
-            with closing(readings.ordered()) as ordered:
-                stored = upload(client, import_id, ordered, result.readings, on_progress)
+            stored, replaced = _store(
+                client, import_id, readings, result.readings, on_progress, replace=replace
+            )
     except OSError as error:
         problem = f"cannot sort the readings in {tempfile.gettempdir()}: {error.strerror}"
         raise ImportFailed(f"{problem} (TMPDIR selects another folder)") from error
     return msgspec.structs.replace(result, id=import_id, replaced=replaced, **stored._asdict())
+
+
+def _store(
+    client: ApiClient,
+    import_id: str,
+    readings: SortedReadings,
+    total: int,
+    on_progress: OnProgress,
+    *,
+    replace: bool,
+) -> tuple[Stored, int]:
+    """Store the readings and complete the import. Also return how many stored values were replaced.
+
+    No instant is ever without a value. Most new values overwrite the old one in a single transaction. The
+    others are stored beside it, and the old one is deleted afterwards.
+    """
+
+    def send(*, replaces: bool) -> Stored:
+        with closing(readings.ordered()) as ordered:
+            return upload(client, import_id, ordered, total, on_progress, replaces=replaces)
+
+    outdated = find_outdated(client, readings) if replace else []
+    values = [part for part in outdated if part.kind != REMAINDER_KIND]
+    # Only an old value leads to its remainder, so a repeated import could not find that later.
+    delete_outdated(client, [part for part in outdated if part.kind == REMAINDER_KIND])
+    stored = send(replaces=bool(values))
+    if delete_outdated(client, values):
+        # If an instant has too many rows for one request, the rows of one look outdated to the other.
+        send(replaces=False)
+    complete(client, import_id)
+    return stored, sum(len(part.digests) for part in values) // DIGEST_BYTES
 
 
 def _read(

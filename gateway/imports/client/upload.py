@@ -122,10 +122,16 @@ def begin(
 
 
 def upload(
-    client: ApiClient, import_id: str, readings: Iterable[Columns], total: int, on_progress: OnProgress
+    client: ApiClient,
+    import_id: str,
+    readings: Iterable[Columns],
+    total: int,
+    on_progress: OnProgress,
+    *,
+    replaces: bool = False,
 ) -> Stored:
-    """Store the readings, and complete the import. Raises ImportFailed."""
-    path = f"{ROUTE}/{import_id}/readings"
+    """Store the readings. Raises ImportFailed."""
+    path = f"{ROUTE}/{import_id}/{'replacements' if replaces else 'readings'}"
     new = known = done = 0
     stopped = Event()
     with ThreadPoolExecutor(REQUESTS) as pool:
@@ -136,15 +142,21 @@ def upload(
                 known += counts.known
                 done += sum(counts)
                 on_progress(Progress("storing", done, total))
-            request_patiently(client, "POST", f"{ROUTE}/{import_id}/complete")
         except ApiError as error:
-            if error.status == HTTPStatus.CONFLICT:
-                raise ImportFailed(f"import {import_id} was undone before it finished") from error
-            stored = f"at least {done:,} of {total:,} readings are stored"
-            raise ImportFailed(f"{error}; {stored}; repeat the import to resume") from error
+            raise _unfinished(
+                import_id, error, f"at least {done:,} of {total:,} readings are stored"
+            ) from error
         finally:
             stopped.set()
     return Stored(new=new, known=known, resent=done - new - known)
+
+
+def complete(client: ApiClient, import_id: str) -> None:
+    """Raises ImportFailed."""
+    try:
+        request_patiently(client, "POST", f"{ROUTE}/{import_id}/complete")
+    except ApiError as error:
+        raise _unfinished(import_id, error, "all readings are stored") from error
 
 
 def request_patiently(
@@ -153,6 +165,12 @@ def request_patiently(
     """Repeat a request while the gateways or the store are unavailable. Raises ApiError."""
     headers = {"Content-Type": media_type} if body else {}
     return _patiently(partial(client.request, method, path, body, headers, repeatable=True), Event())
+
+
+def _unfinished(import_id: str, error: ApiError, progress: str) -> ImportFailed:
+    if error.status == HTTPStatus.CONFLICT:
+        return ImportFailed(f"import {import_id} was undone before it finished")
+    return ImportFailed(f"{error}; {progress}; repeat the import to resume")
 
 
 def _about_packing(readings: int) -> Diagnostic:

@@ -2,7 +2,7 @@
 
 A reading takes its *usual key*, `Observation.key`, if that is free. A live reading does the same, so a
 reading that arrives both ways is stored once. If a different reading has the usual key, the imported one
-takes a key beside it (`own_keys`).
+takes a key beside it (`own_keys`). An import that replaces values overwrites that reading instead.
 
 `plan_rows` applies this rule row by row. `compare_columns` handles the two common cases for a whole block:
 nothing is stored at the instant, or the usual key has the same time and payload.
@@ -11,15 +11,20 @@ nothing is stored at the instant, or the usual key has the same time and payload
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from itertools import groupby
 from typing import NamedTuple
 
 import msgspec
 import numpy as np
 from numpy.typing import NDArray
 
+from edge.observation import Observation
 from gateway.delivery.device_write import DeviceWrite
-from gateway.storage.identity import further_columns, is_imported_as, own_keys
+from gateway.observations.readings import is_event
+from gateway.storage.identity import further_columns, is_imported_as, own_keys, says_the_same
 from gateway.storage.import_records.readings import Imported
+from gateway.storage.import_records.tables import REMAINDER_KIND
+from gateway.storage.instants import next_key, read_instant
 from gateway.storage.large_observations import (
     Manifest,
     stored_alternate_keys,
@@ -28,7 +33,6 @@ from gateway.storage.large_observations import (
 )
 from gateway.storage.script import Script
 from gateway.storage.series.block import Block, Coded
-from gateway.storage.series.reader import PAGE_KEYS, read_page
 from kv.limits import INLINE_BYTES_MAX
 
 BATCH_READINGS_MAX = 500
@@ -41,6 +45,9 @@ class Item(msgspec.Struct, frozen=True, gc=False):
     key: bytes
     value: bytes
     """The encoded observation, or its manifest."""
+    is_exact: bool = False
+    """Whether a stored reading with more or fewer columns is another reading."""
+    overwrites: bool = False
 
 
 class Plan(NamedTuple):
@@ -61,23 +68,29 @@ class Comparison(NamedTuple):
     """True for the rows that `plan_rows` must check one by one."""
 
 
-def batches(readings: Iterable[Imported]) -> Iterator[list[Item]]:
-    """Divide readings of one device. A large observation is a batch of its own."""
+def batches(readings: Iterable[Imported], *, replaces: bool) -> Iterator[list[Item]]:
+    """Divide sorted readings of one device. A large observation is a batch of its own."""
     batch: list[Item] = []
     size_bytes = 0
-    for reading in readings:
-        data = reading.observation.encode()
-        size_bytes += len(data)
-        if batch and (len(batch) == BATCH_READINGS_MAX or size_bytes > INLINE_BYTES_MAX):
-            yield batch
-            batch = []
-            size_bytes = len(data)
-        batch.append(Item(reading, reading.observation.key(), stored_value(data)))
+    for key, group in groupby(readings, lambda reading: reading.observation.key()):
+        rows = list(group)
+        first = rows[0].observation
+        is_exact = replaces and first.kind != REMAINDER_KIND and not is_event(first.payload)
+        for reading in rows:
+            data = reading.observation.encode()
+            size_bytes += len(data)
+            if batch and (len(batch) == BATCH_READINGS_MAX or size_bytes > INLINE_BYTES_MAX):
+                yield batch
+                batch = []
+                size_bytes = len(data)
+            # If rows share the key, the stored reading may be one of the others.
+            overwrites = is_exact and len(rows) == 1 and not reading.copy and len(data) <= INLINE_BYTES_MAX
+            batch.append(Item(reading, key, stored_value(data), is_exact, overwrites))
     if batch:
         yield batch
 
 
-def plan_rows(write: DeviceWrite, items: list[Item]) -> Script[Plan]:
+def plan_rows(write: DeviceWrite, items: list[Item], *, pack: bool) -> Script[Plan]:
     """Find the readings that are stored, and choose keys for the others.
 
     A free usual key does not prove that a reading is new. The reading may have taken another key while the
@@ -94,7 +107,8 @@ def plan_rows(write: DeviceWrite, items: list[Item]) -> Script[Plan]:
         if item.key in plan.new:
             occupant = plan.new[item.key].value
         # Only the first copy of a reading may take the usual key.
-        if occupant is None and not item.reading.copy:
+        is_free = occupant is None and not item.reading.copy
+        if is_free or (_is_outdated(item, occupant) and write.vacate(item.key, item.value, pack=pack)):
             plan.new[item.key] = item
         elif item.key not in plan.new or not _is_same(item, occupant):  # `stored` was compared above
             key = yield from _key_beside(write, item)
@@ -164,14 +178,16 @@ def _without_known(
             elsewhere.append((item, own_keys(item.reading.observation, item.reading.copy), _live_keys(item)))
     # A reading may also be at one of an import's own keys, or at an alternate key of a live write.
     keys_beside: list[bytes] = []
-    for _, import_keys, live_keys in elsewhere:
-        keys_beside += (*import_keys, *live_keys)
+    for item, import_keys, live_keys in elsewhere:
+        keys_beside += (*import_keys, *live_keys, next_key(item.reading.observation))
     beside = yield from write.read(keys_beside)
     missing = []
     for item, import_keys, live_keys in elsewhere:
         keys = [key for key in import_keys if key in beside]
         keys += [key for key in live_keys if _is_same(item, beside.get(key))]
-        if not keys and _has_other_columns(item, usual.get(item.key)):
+        follower = stored_observation(beside.get(next_key(item.reading.observation)))
+        may_be_moved = item.reading.copy or (follower and follower.t_gen != follower.t_event)
+        if not keys and item.key in usual and (may_be_moved or _has_other_columns(item, usual[item.key])):
             equal = yield from _equal_at_instant(write, item)
             beside |= equal
             keys = list(equal)[item.reading.copy :]
@@ -187,12 +203,18 @@ def _has_other_columns(item: Item, value: bytes | None) -> bool:
     return stored is not None and bool(further_columns(item.reading.observation, stored))
 
 
+def _is_outdated(item: Item, value: bytes | None) -> bool:
+    stored = stored_observation(value) if item.overwrites else None
+    if stored is None or is_event(stored.payload):
+        return False
+    return stored.t_event == item.reading.observation.t_event
+
+
 def _equal_at_instant(write: DeviceWrite, item: Item) -> Script[dict[bytes, bytes]]:
-    """The stored copies of a reading with more or fewer columns. Their keys have other hashes."""
-    page = yield from read_page(item.key, item.key + b"\xff", has_blocks=True)
-    values = yield from write.read(list(page.entries(PAGE_KEYS)))
-    first_copy = msgspec.structs.replace(item, reading=Imported(item.reading.observation))
-    return {key: values[key] for key in sorted(values) if _is_same(first_copy, values[key])}
+    """The stored copies of a reading, also with other columns or a later time. They have other keys."""
+    instant = yield from read_instant(item.reading.observation)
+    values = yield from write.read([key for key, stored in instant.items() if _equals(item, stored)])
+    return dict(sorted(values.items()))
 
 
 def _live_keys(item: Item) -> list[bytes]:
@@ -217,4 +239,9 @@ def _is_same(item: Item, value: bytes | None) -> bool:
         has_same_fingerprint = manifest.fingerprint == imported.fingerprint()
         return has_same_fingerprint and manifest.observation.t_event == imported.t_event
     stored = stored_observation(value)
-    return stored is not None and is_imported_as(imported, stored)
+    return stored is not None and _equals(item, stored)
+
+
+def _equals(item: Item, stored: Observation) -> bool:
+    compare = says_the_same if item.is_exact else is_imported_as
+    return compare(item.reading.observation, stored)

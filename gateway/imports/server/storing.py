@@ -1,4 +1,4 @@
-"""The scripts that store imported rows and blocks. They overwrite no reading, and may run concurrently.
+"""The scripts that store imported rows and blocks. They may run concurrently.
 
 A reading is stored either *loose*, at its own key, or *packed*, as a row of a block
 (`gateway.storage.series`). A large observation is stored in chunks, with a *manifest* at its key. A `Script`
@@ -104,7 +104,7 @@ class ImportScripts:
         return len(block)
 
     def _store_rows(self, readings: Iterable[Imported]) -> Script[None]:
-        for batch in batches(readings):
+        for batch in batches(readings, replaces=self._request.replaces):
             waiting = [batch]
             while waiting:
                 items = waiting.pop()
@@ -122,7 +122,7 @@ class ImportScripts:
         first = items[0].reading.observation
         revision = yield (b"BH.REVISION", items[0].key), ROUTE_BY_KEY
         write = self._new_write(first.id.device, SeriesReader(revision))
-        new, known = yield from plan_rows(write, items)
+        new, known = yield from plan_rows(write, items, pack=self._pack)
         if not self._request.measure:
             # A large observation is alone in its batch. Upload any missing chunks first, and then try again.
             manifest = Manifest.parse(items[0].value)

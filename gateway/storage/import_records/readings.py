@@ -49,6 +49,8 @@ class Import(Message, frozen=True, array_like=True, tag=20):
     """The import's id in the catalogue. Without an id, the readings cannot be undone."""
     compare: bool = False
     """Store nothing, and answer with `Conflicts`."""
+    replaces: bool = False
+    """A reading overwrites another value at its key, where one transaction can do that."""
 
 
 class AskBudgets(Message, frozen=True, array_like=True, tag=21):

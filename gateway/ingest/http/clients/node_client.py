@@ -148,10 +148,12 @@ class NodeClient(RequestTracker):
         reply: Judged = await self._request(lambda number: OfferedLetter(number, report), transfers=True)
         return reply.decisions
 
-    async def store(self, readings: Readings, *, measure: bool, compare: bool, import_id: str) -> Any:
+    async def store(
+        self, readings: Readings, *, measure: bool, compare: bool, import_id: str, replaces: bool
+    ) -> Any:
         """Return the answer to an `Import`. Raises NodeError."""
         answer: Answer = await self._request(
-            lambda number: Import(number, readings, measure, import_id, compare), transfers=True
+            lambda number: Import(number, readings, measure, import_id, compare, replaces), transfers=True
         )
         return answer.body
 

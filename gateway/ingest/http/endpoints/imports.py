@@ -25,7 +25,12 @@ def add_imports(app: FastAPI, node: NodeClient, bodies: BodyReader) -> None:
     """Register the endpoints."""
 
     async def handle(
-        request: Request, *, measure: bool = False, compare: bool = False, import_id: str = ""
+        request: Request,
+        *,
+        measure: bool = False,
+        compare: bool = False,
+        import_id: str = "",
+        replaces: bool = False,
     ) -> Response:
         async with bodies.read(request, LIMITS.message_bytes_max) as body:
             try:
@@ -33,7 +38,9 @@ def add_imports(app: FastAPI, node: NodeClient, bodies: BodyReader) -> None:
             except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
                 raise Problem(400, f"not a batch of readings: {error}") from error
             _validate(readings)
-            answer = await node.store(readings, measure=measure, compare=compare, import_id=import_id)
+            answer = await node.store(
+                readings, measure=measure, compare=compare, import_id=import_id, replaces=replaces
+            )
             return _if_open(import_id, answer)
 
     @app.post("/api/v1/imports")
@@ -69,6 +76,11 @@ def add_imports(app: FastAPI, node: NodeClient, bodies: BodyReader) -> None:
     async def add_readings(request: Request, id_: _ImportId) -> Response:
         """Store readings of an import. Returns 200 once all are stored; safe to repeat."""
         return await handle(request, import_id=id_)
+
+    @app.post("/api/v1/imports/{id_}/replacements")
+    async def replace_readings(request: Request, id_: _ImportId) -> Response:
+        """Like `/readings`, but a reading overwrites another value at its key where that is possible."""
+        return await handle(request, import_id=id_, replaces=True)
 
     @app.post("/api/v1/imports/{id_}/complete")
     async def complete_import(id_: _ImportId) -> Response:

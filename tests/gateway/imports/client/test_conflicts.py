@@ -1,13 +1,17 @@
 """Another value for a stored instant stops an import, which can replace it or keep both."""
 
 import json
+import re
 import shlex
+from contextlib import suppress
 from itertools import count
 from random import Random
 
 import pytest
 
 from birdhouse import InputError, TableOptions, import_files, undo_import
+from gateway.api_client import ApiClient
+from gateway.imports.client import bodies, upload
 from tests.gateway.service.served import served
 from tests.launcher import invoke
 from underlay.data.tables.ambiguity import Ambiguous
@@ -110,6 +114,39 @@ def test_replace_also_settles_values_that_were_both_kept(gauge):
     assert gauge.load("rain", [(1, 2)], replace=True).replaced == 1
     assert undo_import(kept.id, gauge.service.folder) == 0
     assert gauge.stored() == [(0, 1), (1, 2)]
+
+
+@pytest.mark.parametrize("size", [20, 300])
+def test_an_interrupted_replacement_leaves_each_instant_its_old_or_its_new_value(gauge, monkeypatch, size):
+    """The import dies before each of its writes in turn."""
+    request = ApiClient.request
+    values = {minute: minute + 0.5 for minute in range(size)}
+    gauge.load("rain", values.items())
+    monkeypatch.setattr(bodies, "READINGS_MAX", 8)
+    monkeypatch.setattr(bodies, "ROWS_MAX", 100)
+    monkeypatch.setattr(bodies, "BLOCKS_MAX", 1)
+    monkeypatch.setattr(upload, "REQUESTS", 1)
+    for writes_max in count():
+        writes = count()
+
+        def die(client, method, path, *rest, writes=writes, writes_max=writes_max, **options):
+            if re.search("readings|replacements|deletions", path) and next(writes) >= writes_max:
+                raise KeyboardInterrupt
+            return request(client, method, path, *rest, **options)
+
+        with monkeypatch.context() as patched, suppress(KeyboardInterrupt):
+            patched.setattr(ApiClient, "request", die)
+            gauge.load("rain", [(minute, value + 1000) for minute, value in values.items()], replace=True)
+            break
+        assert [(minute, value % 1000) for minute, value in gauge.stored()] == list(values.items())
+    assert writes_max > 2
+    assert gauge.stored() == [(minute, value + 1000) for minute, value in values.items()]
+
+
+def test_replace_keeps_all_rows_of_an_instant(gauge):
+    gauge.load("rain", [(0, 0), (1, 5)])
+    assert gauge.load("rain", [(0, 1), (0, 0), (0, 1), (1, 6)], replace=True).replaced == 1
+    assert sorted(gauge.stored()) == [(0, 0), (0, 1), (0, 1), (1, 6)]
 
 
 def test_events_contradict_nothing(gauge):
