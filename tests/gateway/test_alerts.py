@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from gateway.delivery.destinations.webhook import ATTEMPTS_MAX
 from gateway.delivery.routing.config import Routing
 from gateway.delivery.routing.rate import TokenBucket
 from gateway.delivery.routing.routes import Condition, Route
@@ -16,7 +17,6 @@ from tests.gateway.scene import ToGateway
 from underlay.faults import Crash, Restart
 
 SILENT, BACK = "nest has gone silent", "nest is back"
-ATTEMPTS_MAX = "gateway.delivery.destinations.webhook.ATTEMPTS_MAX"
 FIRST, SECOND = "nest: temperature 41", "nest: temperature 42"
 
 
@@ -195,25 +195,28 @@ def test_a_silence_is_not_reported_again_when_another_device_arrives():
     assert site.texts == [SILENT]
 
 
-def test_an_alert_that_keeps_failing_becomes_a_dead_letter_and_the_next_is_sent(monkeypatch):
-    monkeypatch.setattr(ATTEMPTS_MAX, 5)
+@pytest.mark.parametrize(("failure", "attempts"), [("redirect", 3), ("error", 5)])
+def test_an_alert_that_keeps_failing_becomes_a_dead_letter_and_the_next_is_sent(
+    failure, attempts, monkeypatch
+):
+    monkeypatch.setitem(ATTEMPTS_MAX, "error", 5)
     site = Site("a", report_silence=False)
-    site.failures[FIRST] = "error"
+    site.failures[FIRST] = failure
     site.send(value=41)
     site.send(value=42)
     site.run(LONG_S)
-    assert site.attempts == {FIRST: 5, SECOND: 1}
+    assert site.attempts == {FIRST: attempts, SECOND: 1}
     (letter,) = site.ask(DeadLetters())
-    assert (letter.door, letter.reason) == ("phone", "error; gave up after 5 attempts")
+    assert (letter.door, letter.reason) == ("phone", f"{failure}; gave up after {attempts} attempts")
 
 
 def test_attempts_while_a_webhook_is_unreachable_do_not_count(monkeypatch):
-    monkeypatch.setattr(ATTEMPTS_MAX, 5)
+    monkeypatch.setitem(ATTEMPTS_MAX, "error", 5)
     site = Site("a", report_silence=False)
     site.failures[FIRST] = "unreachable"
     site.send(value=41)
     site.run(200)
-    site.failures[FIRST] = "error"
+    site.failures[FIRST] = "redirect"
     site.run(60)
     site.failures.clear()
     site.run(60)
@@ -233,10 +236,9 @@ def test_a_webhook_is_failing_while_one_device_is_stuck_and_another_gets_through
     assert [state.trouble for state in site.ask(DestinationStates())] == ["", ""]
 
 
-def test_a_webhook_that_has_rejected_an_alert_is_failing_until_it_accepts_one(monkeypatch):
-    monkeypatch.setattr(ATTEMPTS_MAX, 3)
+def test_a_webhook_that_has_rejected_an_alert_is_failing_until_it_accepts_one():
     site = Site("a", report_silence=False)
-    site.failures[FIRST] = "error"
+    site.failures[FIRST] = "redirect"
     site.send(value=41)
     site.run(LONG_S)
     _, phone = site.ask(DestinationStates())

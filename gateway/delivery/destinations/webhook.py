@@ -10,6 +10,7 @@ Attempts do not count while the webhook is unreachable or asks for a pause: noth
 
 from __future__ import annotations
 
+from collections import Counter
 from typing import Literal
 
 import msgspec
@@ -29,10 +30,14 @@ _RETRY = RetryPolicy(floor_s=RETRY_S, ceiling_s=60.0)
 PAUSE_S = 5.0
 """The first pause for a rate limit that states no time. ntfy allows one request in this time."""
 
-Failure = Literal["unreachable", "error"]
+Failure = Literal["unreachable", "redirect", "error"]
 """Why an attempt failed. With an `error`, the webhook got the request, and gave a bad answer or none."""
-ATTEMPTS_MAX = 1440
-"""After this many errors, a message becomes a dead letter. That leaves a day to fix the server or the URL."""
+ATTEMPTS_MAX: dict[Failure, int] = {"redirect": 3, "error": 1440}
+"""After this many such failures, a message becomes a dead letter.
+
+A webhook that redirects, other than with 307 or 308, may have acted on the message each time. Errors are
+retried for about a day, so that the owner can repair the server or the URL.
+"""
 
 
 class Post(Message, frozen=True, array_like=True, tag=1):
@@ -66,7 +71,7 @@ class _Pending(msgspec.Struct):
     failed: Failed
     is_notice: bool
     retry_s: float = RETRY_S
-    errors: int = 0
+    failures: Counter[Failure] = msgspec.field(default_factory=Counter)
 
 
 class _RateLimit(msgspec.Struct):
@@ -132,10 +137,10 @@ class Webhooks(Driver):
 
     def _on_failure(self, ctx: Context, pending: _Pending, result: Posted) -> None:
         """Retry a message later, or give it up."""
-        if result.failure == "error":
-            pending.errors += 1
-        if pending.errors == ATTEMPTS_MAX:
-            self._finish(ctx, pending, "refused", f"{result.problem}; gave up after {ATTEMPTS_MAX} attempts")
+        pending.failures[result.failure] += 1
+        attempts = pending.failures[result.failure]
+        if attempts == ATTEMPTS_MAX.get(result.failure):
+            self._finish(ctx, pending, "refused", f"{result.problem}; gave up after {attempts} attempts")
             return
         pending.failed(pending.device, result.problem)
         ctx.set_timer((ENDPOINT, result.token), pending.retry_s)

@@ -109,6 +109,8 @@ def post(url: str, message: Post) -> Posted:
         return Posted(message.token, "refused", problem)
     if 300 <= status < 400:
         problem += ", a redirect that is not followed; set the final URL"
+        if status not in _REPEAT_ELSEWHERE:
+            return Posted(message.token, "again", problem, failure="redirect")
     retry_after_s = _delay_s(retry_after)
     is_limited = status == HTTPStatus.TOO_MANY_REQUESTS or retry_after_s is not None
     return Posted(message.token, "again", problem, is_limited, retry_after_s, failure="error")

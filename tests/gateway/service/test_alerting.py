@@ -98,7 +98,8 @@ def folder(tmp_path_factory):
     [
         (204, "written", None),
         (400, "refused", None),
-        *((status, "again", "error") for status in (301, 302, 303, 404, 503, "junk")),
+        *((status, "again", "redirect") for status in (301, 302, 303)),
+        *((status, "again", "error") for status in (404, 503, "junk")),
     ],
 )
 def test_the_final_status_decides_and_no_error_has_the_url(status, outcome, failure, interim):
