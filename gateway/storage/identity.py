@@ -13,11 +13,13 @@ The first record of an instant takes `Observation.key`. Any other takes a key wi
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 from hashlib import blake2b
 from typing import Any
 
 from edge.observation import Observation, alternate_key
+from gateway.observations.formats.credentials import MASK
 from gateway.observations.formats.reading import device_name, kind_name
 from gateway.observations.formats.values import in_base_unit, times_in, unit_field
 from gateway.observations.readings import decode_reading, is_event, notes_of, whole_value
@@ -30,12 +32,13 @@ from underlay.data.tables.columns.event_logs import names_a_detector
 _DEPTH_MAX = 16
 _SPREADSHEET_DIGITS = 15
 """Saving a workbook again may turn 0.10544100000000001 into 0.105441."""
+_FORMERLY_DROPPED = re.compile(r"(?i)(key|pass|auth|appid|code|token|secret|pwd|psk)\d*(\.|$)")
 _TRUTH = {"true": 1, "false": 0, "True": 1, "False": 0}
 
 
-def content_of(observation: Observation) -> bytes:
+def content_of(observation: Observation, ignored: Sequence[str] = ()) -> bytes:
     """The normalised time and fields. With the copy number, they distinguish records that share a key."""
-    ignored = notes_of(observation.payload).bookkeeping
+    ignored = (*ignored, *notes_of(observation.payload).bookkeeping)
     return _content(observation, _converted(_identifying_fields(observation, ignored)))
 
 
@@ -68,7 +71,27 @@ def is_imported_as(row: Observation, stored: Observation) -> bool:
 
 def repeats(live: Observation, stored: Observation) -> bool:
     """Whether a live observation repeats the stored one: the same content and the same copy number."""
-    return notes_of(live.payload).copy == notes_of(stored.payload).copy and says_the_same(live, stored)
+    is_same_copy = notes_of(live.payload).copy == notes_of(stored.payload).copy
+    return is_same_copy and says_the_same(live, stored, _formerly_different(live, stored))
+
+
+def _formerly_different(live: Observation, stored: Observation | None = None) -> list[str]:
+    """The fields of a message that release 0.11.0 stored differently, if `stored` may be from that release.
+
+    It dropped some fields as credentials, and kept others that are now masked.
+    """
+    cells = _cells(stored) if stored else {}
+    return [
+        name
+        for name, cell in _cells(live).items()
+        if (MASK in str(cell) and MASK not in str(cells.get(name)))
+        or (name not in cells and _FORMERLY_DROPPED.search(name))
+    ]
+
+
+def _cells(observation: Observation) -> dict[str, Any]:
+    value = whole_value(observation.payload)
+    return dict(flattened(value)) if isinstance(value, dict) else {}
 
 
 def is_stored_as(value: bytes, existing: bytes) -> bool:
@@ -82,11 +105,13 @@ def is_stored_as(value: bytes, existing: bytes) -> bool:
 
 def own_keys(observation: Observation, copy: int) -> list[bytes]:
     """The keys with a hash of this record's identity: the current key, then any that 0.3.0 imported under."""
-    keys = []
-    for content in dict.fromkeys((content_of(observation), *_uncatalogued_contents(observation))):
-        digest = blake2b(b"%d %b" % (copy, content), digest_size=12).digest()
-        keys.append(alternate_key(observation.key(), digest))
-    return keys
+    contents = dict.fromkeys((content_of(observation), *_uncatalogued_contents(observation)))
+    return [_identity_key(observation, copy, content) for content in contents]
+
+
+def _identity_key(observation: Observation, copy: int, content: bytes) -> bytes:
+    digest = blake2b(b"%d %b" % (copy, content), digest_size=12).digest()
+    return alternate_key(observation.key(), digest)
 
 
 def live_keys(live: Observation) -> list[bytes]:
@@ -94,10 +119,14 @@ def live_keys(live: Observation) -> list[bytes]:
 
     The alternate key may hold an equal value from another instant of the same millisecond.
     """
-    identity_key = own_keys(live, notes_of(live.payload).copy)[0]
-    if live.id.sequence == UNNUMBERED:
-        return [identity_key, live.alternate_key()]
-    return [live.alternate_key(), identity_key]  # as in an experiment's sink
+    copy = notes_of(live.payload).copy
+    keys = [_identity_key(live, copy, content_of(live)), live.alternate_key()]
+    if live.id.sequence != UNNUMBERED:
+        keys.reverse()  # as in an experiment's sink
+    different = _formerly_different(live)
+    if different:
+        keys.append(_identity_key(live, copy, content_of(live, different)))
+    return keys
 
 
 def further_columns(one: Observation, other: Observation) -> list[str]:
@@ -111,9 +140,7 @@ def further_columns(one: Observation, other: Observation) -> list[str]:
 
 def _columns(observation: Observation) -> set[str]:
     """The identifying fields without the unit, and the empty cells."""
-    value = whole_value(observation.payload)
-    cells = flattened(value) if isinstance(value, dict) else ()
-    empty = {name for name, cell in cells if cell in (None, "")}
+    empty = {name for name, cell in _cells(observation).items() if cell in (None, "")}
     return (_identifying_fields(observation, ()).keys() | empty) - {"unit"}
 
 

@@ -7,6 +7,7 @@ import subprocess
 import sys
 import threading
 from contextlib import ExitStack, closing, contextmanager, suppress
+from functools import partial
 from http import HTTPStatus
 from http.client import HTTPConnection, HTTPException
 from itertools import count
@@ -36,6 +37,13 @@ pytestmark = [pytest.mark.integration, pytest.mark.linux]
 HOSTS = "abc"
 POLL_S = 0.2
 DAY_S = 86_400
+BACKLOG = {
+    "level": [{"value": value} for value in (5, 6, 5, 7)],
+    "amount": [{"amount": amount, "transaction_code": f"TX-{amount}", "spin_code": 9} for amount in (2, 3)],
+    "signal": [{"value": value, "wifi": {"password": "swordfish"}} for value in (-70, -71)],
+    "lock": [{"value": 3, "master_pin": "112299", "stream": "rtsp://admin:swordfish@cam.example/h264"}],
+}
+"""Messages of one instant that 0.11.0 stored at other times or with other fields, by kind."""
 
 
 def released_birdhouse(release, folder):
@@ -137,7 +145,7 @@ class Farm:
         return service.status(store_of(self.admin)).replicas
 
     def count_by_sql(self):
-        query = "select count(*) as readings from readings"
+        query = "select count(*) as readings from readings where device = 'nest'"
         table = birdhouse("job", "sql", query, "--format", "csv", "--dir", self.admin)
         return int(re.search(r"readings (\d+)", table)[1])
 
@@ -170,18 +178,32 @@ def assert_is_upgraded(farm):
     farm.assert_replicas_are_equal()
 
 
+def send_backlog(farm, host):
+    """Send `BACKLOG` one message at a time. Return the number of rows of each kind."""
+    client = farm.clients[host]
+    for kind, messages in BACKLOG.items():
+        for fields in messages:
+            body = json.dumps({"time": 1_740_000_000} | fields).encode()
+            until(partial(accepts, client, f"/api/v1/topics/birdhouse/till/{kind}", body), POLL_S)
+    pages = {kind: client.request(f"/api/v1/devices/till/{kind}/observations") for kind in BACKLOG}
+    return {kind: len(json.loads(page)["observations"]) for kind, page in pages.items()}
+
+
 def test_hosts_of_the_last_release_are_upgraded_one_at_a_time(tmp_path):
     with closing(Farm(tmp_path, LAST_RELEASE)) as farm:
         start_all(farm, farm.old)
+        rows = send_backlog(farm, "a")
         with farm.sending():
             until(lambda: len(farm.acknowledged) >= len(HOSTS))
             farm.upgrade("a")
+            assert send_backlog(farm, "a") == rows
             farm.upgrade("b")
             until(lambda: blocks_in(farm.admin), POLL_S)
             acknowledged = set(farm.acknowledged)
             until(lambda: acknowledged <= set(farm.values_at("c")), POLL_S)
             assert farm.count_by_sql() >= len(acknowledged)
             farm.upgrade("c")
+        assert send_backlog(farm, "c") == rows
         assert_is_upgraded(farm)
 
 
