@@ -20,7 +20,7 @@ from underlay.data.meaning import value_fields
 
 _NIL = b"\xc0"
 _NOT_FINITE = re.compile(rb"\xcb[\x7f\xff][\xf0-\xff].{6}|\xca[\x7f\xff][\x80-\xff]..", re.DOTALL)
-_MAY_HAVE_FAILED = re.compile(rb"[\xc0\xca]|\xcb[\x7f\xff]|(?i:nan|inf|ovf)")
+_MAY_HAVE_FAILED = re.compile(rb"[\xc0\xca]|\xcb[\x7f\xff]|(?i:nan|inf|ovf|null|unavailable|n/a)")
 """A payload without these bytes has no null and no failed number, so there is no need to decode it."""
 _SUMMARIZED_BYTES_MAX = 64 * 1024
 """Decoding a larger payload would hold up the other senders."""

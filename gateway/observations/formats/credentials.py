@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
-from functools import lru_cache
+from functools import lru_cache, partial
 from typing import Any, NamedTuple
 from urllib.parse import unquote
 
@@ -42,7 +42,7 @@ _AFTER_A_NAME = ("state", "set", "command", "value")
 _URL_PASSWORD = re.compile(
     r'(:(?:\\?/){2}[^\s/:"\[]{0,256}+:)'  # the user, after slashes that JSON may have escaped
     r"(?![0-9]*(?:[/?#,;\\]|\Z))"  # a port is no password
-    r'[^\s"@]{1,1024}+(?:@[^\s"@/?#,]*+(?=@))*+(?=@|\Z)'  # a dead letter may end within the password
+    r'(?:[^\s"@:]++|:(?!\\?/))++(?:@[^\s"@/?#,]*+(?=@))*+(?=@|\Z)'  # a dead letter may end in the password
 )
 _PARAMETER = re.compile(r'(?<![\w.%\[\]-])([\w.%\[\]-]{1,256}+)=[^\s&"\\]+')
 
@@ -133,11 +133,13 @@ def masked_text(text: str) -> str:
     """
     if ":" in text:
         text = _URL_PASSWORD.sub(rf"\1{MASK}", text)
-    return _PARAMETER.sub(_masked_parameter, text) if "=" in text else text
+    if "=" in text:
+        text = _PARAMETER.sub(partial(_masked_parameter, has_query="?" in text), text)
+    return text
 
 
-def _masked_parameter(parameter: re.Match[str]) -> str:
-    is_in_query = parameter.string.endswith(("?", "&"), 0, parameter.start())
+def _masked_parameter(parameter: re.Match[str], *, has_query: bool) -> str:
+    is_in_query = has_query and parameter.string.endswith(("?", "&"), 0, parameter.start())
     if is_credential_name(unquote(parameter[1]), in_login=is_in_query):
         return f"{parameter[1]}={MASK}"
     return parameter[0]

@@ -222,17 +222,28 @@ def _value_candidates(kind: str, fields: dict[str, Any], numbers: Container[str]
     possible = [name for name in fields if name in numbers or name == "value" or scalar(fields[name]) is None]
     if kind != "energy":  # only an energy meter's value grows as large as a Unix time
         possible = [name for name in possible if name == "value" or not looks_like_a_time(fields[name])]
+    candidates = value_fields(kind, possible)
     failed = [name for name, value in fields.items() if has_failed(value, kind)]
-    return _failed_value(kind, possible, failed) or value_fields(kind, possible)
+    if not failed:
+        return candidates
+    # Without a suitable number, the value may be any text.
+    rivals = possible if candidates else [name for name in fields if name not in failed]
+    return _failed_value(kind, rivals, failed) or candidates
 
 
-def _failed_value(kind: str, numbers: list[str], failed: list[str]) -> list[str]:
+def _failed_value(kind: str, rivals: list[str], failed: list[str]) -> list[str]:
     """The field among `failed` that would be the value if it had a number, in a list of at most one.
 
-    A text such as `N/A` need not stand for a number, so it counts only if its name suits the kind best.
+    A text such as `N/A` need not stand for a number, so it counts only if its name suits the kind better than
+    those of all `rivals`.
     """
-    candidates = value_fields(kind, dict.fromkeys(numbers + failed))
-    return candidates[:1] if set(candidates).isdisjoint(numbers) else []
+    others = [name for name in failed if name not in rivals and not _is_label(name)]
+    candidates = value_fields(kind, [name for name in rivals if not names_a_unit(name)] + others)
+    return candidates[:1] if set(candidates).isdisjoint(rivals) else []
+
+
+def _is_label(name: str) -> bool:
+    return is_time_name(name) or names_a_unit(name) or names_a_source(name)
 
 
 def _with_nested_fields(fields: dict[str, Any]) -> dict[str, Any]:

@@ -60,6 +60,8 @@ OBJECTS = {
     "only text": {"status": "door open"},
     "credential": {"api_key": "K3Y", "temperature": 21.5},
     "nested credential": {"wifi": {"rssi": -60, "password": "K3Y"}, "temperature": 21.5},
+    "words like credentials": {"transaction_code": "TX-1", "pass": "FAIL", "temperature": 21.5},
+    "password in a URL": {"stream": "rtsp://admin:K3Y@cam/h264", "temperature": 21.5},
     "pressed key": {"key": "blue", "level": 3},
     "wrapped": {"data": {"temperature": 21.5, "level": 3}},
     "two sensors": {"inside": {"temperature": 21.5}, "outside": {"temperature": 9}},

@@ -58,6 +58,7 @@ ORDINARY = [
     {"pass": 1200},
     {"pass": 87.5},
     {"pass": "FAIL"},
+    {"note": "lot=7&pass=FAIL"},
     {"key": "9f86d081884c7d659a2feaa0c55ad"},
     {"transaction_code": "TX-1042"},
     {"extraction_code": "EX-77"},

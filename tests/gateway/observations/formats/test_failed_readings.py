@@ -73,6 +73,8 @@ def test_one_of_several_candidates_has_failed(message):
         ('{"temperature":8,"alarm":"none"}', 8),
         ('{"value":"a\\":nan,b","battery":nan}', 'a":nan,b'),
         ("cm=41&note=", 41),
+        ("temperature=8&unit=&measured_at=", 8),
+        ('{"level_text":"high","ssid":"N/A"}', "high"),
         ("temperature=8&debug", 8),
         ("level=3&temperature=nan", 3),
         ("unknown", "unknown"),
