@@ -11,13 +11,14 @@ import msgspec
 
 from edge.observation import Observation
 from edge.sensors.datasets import Measurement, Motion
-from gateway.observations.formats.values import NOT_FINITE
 from underlay.data.meaning import looks_like_a_time, value_fields
 from underlay.data.tables.parsing.cells import GAP_FIELDS
 
 JPEG_START = b"\xff\xd8"
 MAP_OR_ARRAY = re.compile(rb"[\x80-\x9f\xdc-\xdf]")
 """How they start in msgpack."""
+NOT_FINITE = ("nan", "-nan", "NaN", "NAN", "inf", "-inf", "ovf", "Infinity", "-Infinity")
+"""What C, Arduino and JavaScript print for a failed number. In capitals, `INF` is a level of logging."""
 GAP_PAYLOAD = msgspec.msgpack.encode(GAP_FIELDS)
 """Says that a sensor has no value from now on. Such a *gap record* is not a reading."""
 _EVENT_START = re.compile(rb"[\x81-\x84]\xa6\$event")

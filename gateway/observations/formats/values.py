@@ -9,6 +9,7 @@ from functools import lru_cache
 from math import isfinite
 from typing import Any
 
+from gateway.observations.readings import NOT_FINITE
 from gateway.observations.times import UNIX_S_MIN
 from gateway.observations.validation import EVENT_S_MAX
 from underlay.data.meaning import (
@@ -33,8 +34,6 @@ _TIME_NAME = re.compile(
 )
 _NUMBER = re.compile(r"[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?", re.ASCII)
 _STATES = {"on": True, "true": True, "off": False, "false": False, "nan": None, "": None}
-NOT_FINITE = ("nan", "-nan", "NaN", "NAN", "inf", "-inf", "ovf", "Infinity", "-Infinity")
-"""What C, Arduino and JavaScript print for a failed number. In capitals, `INF` is a level of logging."""
 _NO_READING = ("nan", "null", "unavailable", "n/a")
 
 
