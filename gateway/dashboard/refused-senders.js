@@ -3,7 +3,7 @@
 import { Keyed, byId, make, put } from "./dom.js";
 import { counted, duration } from "./format.js";
 
-const PROTOCOLS = { http: "HTTP", mqtt: "MQTT", coap: "CoAP" };
+const protocolName = (protocol) => (protocol === "coap" ? "CoAP" : protocol.toUpperCase());
 
 export class RefusedSenders {
   constructor() {
@@ -25,7 +25,7 @@ function build() {
 }
 
 function showSender(part, sender, now) {
-  put(part.title, `${PROTOCOLS[sender.protocol]} from ${sender.address}`);
+  put(part.title, `${protocolName(sender.protocol)} from ${sender.address}`);
   put(part.reason, sender.reason);
   put(part.attempts, `${counted(sender.attempts, "attempt")}, the last ${duration(Math.max(0, now - sender.at))} ago`);
   put(part.name, sender.name);
