@@ -12,5 +12,5 @@ Start at `process`. It runs a `driver`, which gives each node a `node_context`.
 - Which clients are accepted, and who gets file descriptors? `secure_listener`, `descriptors`
 - Which local port does a live network get? `local_ports`
 - How long may an upload take, and where does it wait? `uploads`
-- What does a process write down? `logs`, `notices`, `internal_errors`, `trace_file`, `recording`, `host_time`
+- What does a process write down? `logs`, `internal_errors`, `trace_file`, `recording`, `host_time`
 """
