@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
-from functools import lru_cache, partial
+from functools import lru_cache
 from typing import Any, NamedTuple
 from urllib.parse import unquote
 
@@ -42,9 +42,10 @@ _AFTER_A_NAME = ("state", "set", "command", "value")
 _URL_PASSWORD = re.compile(
     r'(:(?:\\?/){2}[^\s/:"\[]{0,256}+:)'  # the user, after slashes that JSON may have escaped
     r"(?![0-9]*(?:[/?#,;\\]|\Z))"  # a port is no password
-    r'(?:[^\s"@:]++|:(?!\\?/))++(?:@[^\s"@/?#,]*+(?=@))*+(?=@|\Z)'  # a dead letter may end in the password
+    r'(?:[^\s"@:]++|:(?!\\?/))++(?:@[^\s"@/?,]*+(?=@))*+(?=@|\Z)'  # a dead letter may end in the password
 )
-_PARAMETER = re.compile(r'(?<![\w.%\[\]-])([\w.%\[\]-]{1,256}+)=[^\s&"\\]+')
+_PARAMETER_NAME = re.compile(r"(?<![\w.%\[\]-])([\w.%\[\]-]{1,256}+)=")
+_PARAMETER_VALUE = re.compile(r'[^\s&"\\]+')
 
 
 class _Place(NamedTuple):
@@ -133,16 +134,18 @@ def masked_text(text: str) -> str:
     """
     if ":" in text:
         text = _URL_PASSWORD.sub(rf"\1{MASK}", text)
-    if "=" in text:
-        text = _PARAMETER.sub(partial(_masked_parameter, has_query="?" in text), text)
-    return text
-
-
-def _masked_parameter(parameter: re.Match[str], *, has_query: bool) -> str:
-    is_in_query = has_query and parameter.string.endswith(("?", "&"), 0, parameter.start())
-    if is_credential_name(unquote(parameter[1]), in_login=is_in_query):
-        return f"{parameter[1]}={MASK}"
-    return parameter[0]
+    parts = []
+    copied = 0
+    has_query = "?" in text
+    # A name may begin within another parameter's value, as in a camera's `user=admin_password=tulip`.
+    for name in _PARAMETER_NAME.finditer(text) if "=" in text else ():
+        is_in_query = has_query and text.endswith(("?", "&"), 0, name.start())
+        if name.start() >= copied and is_credential_name(unquote(name[1]), in_login=is_in_query):
+            value = _PARAMETER_VALUE.match(text, name.end())
+            if value:
+                parts += [text[copied : name.end()], MASK]
+                copied = value.end()
+    return "".join([*parts, text[copied:]])
 
 
 @lru_cache(maxsize=4096)

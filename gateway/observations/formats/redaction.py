@@ -52,10 +52,12 @@ _BINARY_LOGIN = re.compile(rb"(?:%b)[ -~]{0,64}+[\x80-\xbf]|%b" % (_LOGIN_OBJECT
 _LOGIN = re.compile(
     rb"""\b(?:(?:%b)[\w-]{0,64}+["']?\s*+:\s*+[{\[]|(?:%b)["']?\s*+:)""" % (_LOGIN_OBJECTS, _LOGIN_FIELDS)
 )
-_NAME = re.compile(rb"""(?<=["'{,])([^"'{},:]{1,200}+)["']?\s*+:\s*+""")
+_NAME_START = rb"""(?<=["'{,])|(?<![^:\n])(?=[ \t]*+[\w.-]++:)"""
+"""As in JSON, or a single word that begins a line of YAML or a part of a log's line."""
+_NAME = re.compile(rb"""(?:%b)([^"'{},:]{1,200}+)["']?\s*+:""" % _NAME_START)
 _TEXT = rb""""(?:[^"\\]++|\\.?)*+"?|'[^']*+'?"""
 """A quoted text, which may be cut off."""
-_SCALAR = re.compile(_TEXT + rb"|[^,}\]]*+", re.DOTALL)
+_SCALAR = re.compile(rb"\s*+(%b|[^,}\]\n]*+)" % _TEXT, re.DOTALL)
 _TEXT_OR_BRACKET = re.compile(_TEXT + rb"|[{}\[\]]", re.DOTALL)
 _FLAT_OBJECT = re.compile(rb"\{(?:[^{}\"']++|%b)*+" % _TEXT, re.DOTALL)
 _SENML_NAME = re.compile(rb'"n"\s*+:\s*+"(?:[^"]{0,256}[:/])?([^"]{0,256}+)"')
@@ -115,8 +117,9 @@ def _hide_in_records(records: list[Any], *, all_secret: bool) -> None:
         base_name = str(record.get("bn", base_name))[-NAME_LENGTH_MAX:]
         name = record.get("kind") or base_name + str(record.get("n", ""))
         if all_secret or is_credential_name(re.split("[:/]", str(name))[-1]):
-            for label in record.keys() & {*_SENML_VALUES, "payload"}:
-                record[label] = masked_value(record[label])
+            for label in (*_SENML_VALUES, "payload"):
+                if label in record:
+                    record[label] = masked_value(record[label])
 
 
 def _hide_in_binary(body: bytes) -> bytes:
@@ -158,17 +161,16 @@ def _hide_fields(text: bytes, aliases: dict[str, str]) -> bytes:
     """Hide the values of `NAME: VALUE`. A field in `aliases` is judged by the name that it has there."""
     parts = []
     copied = 0
-    in_login = (
-        _LOGIN.search(text.lower()) is not None
-    )  # Broken JSON does not show which object a field is in.
+    # Broken JSON does not show which object a field is in.
+    in_login = _LOGIN.search(text.lower()) is not None
     for field in _NAME.finditer(text):
         name = _decoded_name(field[1])
         name = aliases.get(name, name)
         if field.start() < copied or not is_credential_name(name, in_login=in_login):
             continue
-        end = _end_of_value(text, field.end())
-        if text[field.end() : end].strip() not in (b"", b'""', b"true", b"false", b"null"):
-            parts += [text[copied : field.end()], _HIDDEN]
+        start, end = _span_of_value(text, field.end())
+        if text[start:end].strip() not in (b"", b'""', b"true", b"false", b"null"):
+            parts += [text[copied:start], _HIDDEN]
             copied = end
     return b"".join([*parts, text[copied:]])
 
@@ -180,11 +182,12 @@ def _decoded_name(written: bytes) -> str:
     return written.decode(errors="replace")
 
 
-def _end_of_value(text: bytes, start: int) -> int:
+def _span_of_value(text: bytes, after_colon: int) -> tuple[int, int]:
+    scalar = _SCALAR.match(text, after_colon)
+    assert scalar  # it may be empty
+    start = scalar.start(1)
     if not text.startswith((b"{", b"["), start):
-        scalar = _SCALAR.match(text, start)
-        assert scalar  # it may be empty
-        return scalar.end()
+        return start, scalar.end()
     depth = 0
     for token in _TEXT_OR_BRACKET.finditer(text, start):
         if token[0] in (b"{", b"["):
@@ -192,5 +195,5 @@ def _end_of_value(text: bytes, start: int) -> int:
         elif token[0] in (b"}", b"]"):
             depth -= 1
         if not depth:
-            return token.end()
-    return len(text)
+            return start, token.end()
+    return start, len(text)

@@ -299,3 +299,21 @@ PIECES = [
 def test_any_input_can_be_searched(body):
     kept = with_hidden_credentials(body)
     assert kept == body or b"token" in body or b"key" in body
+
+
+@pytest.mark.parametrize(
+    ("body", "hidden"),
+    [
+        (b"rtsp://cam/user=admin_password=tulip_channel=1", b"rtsp://cam/user=admin_password=***"),
+        (b'{"url":"rtsp://me:tu@#lip@cam/a"}', b'{"url":"rtsp://me:***@cam/a"}'),
+        (b"password: tulip\nfps: 5", b'password: "***"\nfps: 5'),
+        (
+            b"mqtt:\n  user: me\n  password: tulip\n  port: 1",
+            b'mqtt:\n  user: me\n  password: "***"\n  port: 1',
+        ),
+        (b"[C][wifi:443]:   Password: 'tulip'", b'[C][wifi:443]:   Password: "***"'),
+        (b"tokens left: 5\nstatus: key found", b"tokens left: 5\nstatus: key found"),
+    ],
+)
+def test_names_count_in_addresses_in_yaml_and_in_logs(body, hidden):
+    assert with_hidden_credentials(body) == hidden
