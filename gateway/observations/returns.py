@@ -92,8 +92,8 @@ def _continue(run: Run, message: list[Observation], positions: list[int], *, may
     # If the payload changes and the state does not, another field is a measurement.
     sequence = [run.state, *states[repeated:]]
     are_states = None not in sequence and all(old != new for old, new in pairwise(sequence))
-    delay_ms, state = (run.delay_ms, run.state) if are_states else (0, None)
-    values = run.values
+    delay_ms, values = run.delay_ms, run.values
+    state = run.state if are_states else None
     for number, (value, (_, equal)) in enumerate(zip(hashes, changes, strict=True)):
         followers = 0  # how many values of the run came after this one
         if number < repeated:
@@ -103,7 +103,8 @@ def _continue(run: Run, message: list[Observation], positions: list[int], *, may
         else:
             if are_states:
                 state = states[number]
-                delay_ms += 1 if delay_ms or value in known else 0
+            if delay_ms or value in known:
+                delay_ms += 1
             known.append(value)
             values += 1
         for at in equal:

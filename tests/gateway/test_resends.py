@@ -92,6 +92,20 @@ def test_a_sender_that_has_left_was_not_acknowledged(gateways):
     assert sensor.stored()[-1] == (1, True)
 
 
+@GATEWAYS
+def test_a_measurement_after_a_return_is_the_latest_and_counts_once(gateways):
+    sensor = Sensor(gateways)
+    for value in (0, 1, 0):
+        sensor.send(value)
+    sensor.send(45, leaves=True)
+    for value in (46, 45, 1, 46):
+        sensor.send(value)
+    sensor.offer((reading(45),), is_ordered=True)  # at a gateway that knows nothing of the run
+    rows = sensor.stored()
+    assert rows[:3] == [(0, 0), (0, 1), (1, 0)]
+    assert sorted(value for _, value in rows[3:]) == [45, 46]
+
+
 def test_a_measurement_that_0_11_0_dated_later_is_not_stored_again():
     sensor = Sensor("a")
     moved = reading(5), reading(6, order_ms=1), reading(5, 1, order_ms=2), reading(7, 2, order_ms=3)

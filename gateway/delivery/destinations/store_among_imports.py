@@ -21,6 +21,7 @@ from msgspec.structs import replace
 
 from edge.observation import Observation
 from gateway.delivery.device_write import DeviceWrite, TooManyBlocks, are_outside_blocks
+from gateway.observations.readings import state_of
 from gateway.storage.identity import content_of, is_imported_as, is_stored_as, live_keys, repeats
 from gateway.storage.instants import delay_ms, next_key, read_instant
 from gateway.storage.large_observations import stored_alternate_keys, stored_observation, stored_time_s
@@ -162,9 +163,11 @@ def _is_moved(value: bytes) -> bool:
 def _keys_at_other_time(reading: Observation, stored: dict[bytes, bytes]) -> Script[list[bytes]]:
     """The keys that hold a reading with another time than it has now (`gateway.storage.instants`)."""
     if delay_ms(reading):
-        # It is the nth return of its instant, so an import has it if that has n repeated rows there.
         original = replace(reading, t_event=reading.t_gen)
         instant = yield from read_instant(original)
+        if state_of(reading.kind, reading.payload) is None:  # It only follows a return.
+            return [key for key, row in instant.items() if repeats(original, row)][:1]
+        # It is the nth return of its instant, so an import has it if that has n repeated rows there.
         rows = {key: row for key, row in instant.items() if key.startswith(original.key())}
         if len(rows) - len(set(map(content_of, rows.values()))) >= delay_ms(reading):
             return [key for key, row in rows.items() if is_imported_as(row, original)]
