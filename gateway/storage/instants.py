@@ -15,14 +15,14 @@ from gateway.storage.large_observations import stored_observation
 from gateway.storage.script import Script
 from gateway.storage.series.reader import PAGE_KEYS, read_page
 
-_DELAY_S_MAX = 1.0
+DELAY_S_MAX = 1.0
 _ROUNDING_S = 1e-5
 
 
 def delay_ms(reading: Observation) -> int:
     """How much later than its sender's time a reading is dated, if it has that time as `t_gen`."""
     delay_s = reading.t_event - reading.t_gen
-    if reading.id.sequence != UNNUMBERED or not 0 < delay_s < _DELAY_S_MAX:
+    if reading.id.sequence != UNNUMBERED or not 0 < delay_s < DELAY_S_MAX:
         return 0
     whole_ms = round(delay_s * 1000)
     return whole_ms if abs(delay_s - whole_ms / 1000) < _ROUNDING_S else 0
@@ -35,7 +35,7 @@ def next_key(reading: Observation) -> bytes:
 
 def read_instant(reading: Observation) -> Script[dict[bytes, Observation]]:
     """The readings of this one's instant in the order of their keys, each with the sender's time."""
-    end = replace(reading, t_event=reading.t_event + _DELAY_S_MAX).key()
+    end = replace(reading, t_event=reading.t_event + DELAY_S_MAX).key()
     page = yield from read_page(reading.key(), end, has_blocks=True)
     found = {}
     last_s = reading.t_event

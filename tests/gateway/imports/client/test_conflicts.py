@@ -143,10 +143,21 @@ def test_an_interrupted_replacement_leaves_each_instant_its_old_or_its_new_value
     assert gauge.stored() == [(minute, value + 1000) for minute, value in values.items()]
 
 
-def test_replace_keeps_all_rows_of_an_instant(gauge):
-    gauge.load("rain", [(0, 0), (1, 5)])
-    assert gauge.load("rain", [(0, 1), (0, 0), (0, 1), (1, 6)], replace=True).replaced == 1
-    assert sorted(gauge.stored()) == [(0, 0), (0, 1), (0, 1), (1, 6)]
+@pytest.mark.parametrize("seed", range(2))
+def test_replace_gives_an_instant_exactly_the_rows_of_the_file(gauge, seed):
+    """A logger has several readings a second, and some are equal."""
+    rng = Random(seed)
+    for _ in range(4):
+        rows = [(minute, rng.randint(2, 4)) for minute in range(40) for _ in range(rng.randint(1, 4))]
+        gauge.load("rain", rows, replace=True)
+        assert sorted(gauge.stored()) == sorted(rows)
+        assert gauge.load("rain", rows).new == 0
+
+
+def test_a_correction_of_one_of_two_equal_rows_is_a_conflict(gauge):
+    gauge.load("rain", [(0, 5), (0, 5), (0, 7)])
+    with pytest.raises(Ambiguous, match="stored as 5, and the files have 6"):
+        gauge.load("rain", [(0, 6), (0, 5), (0, 7)])
 
 
 def test_events_contradict_nothing(gauge):
