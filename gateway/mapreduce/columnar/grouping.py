@@ -40,6 +40,7 @@ from gateway.mapreduce.columnar.readings import Wanted
 from gateway.mapreduce.columnar.states import DIGIT_BITS, MEASURES, Measure, States
 from gateway.mapreduce.columnar.summary import DIGITS, Summary
 from gateway.mapreduce.data import keys
+from gateway.mapreduce.data.arrival_order import ordered_times_s
 from gateway.mapreduce.data.sorted_runs import Pair
 from gateway.mapreduce.inputs.splits import Selection
 from gateway.mapreduce.model.grouping import Column, Field, Grouping
@@ -257,7 +258,7 @@ class _Groups:
         companion: Cells | None = None
         picks_by_time = column.takes_times and isinstance(aggregate, First | Last)
         if column.value is TIMED or picks_by_time:
-            companion = self._batch.t_event  # only the values at a group's first or last time can win
+            companion = self._ordered_s()  # only the values at a group's first or last time can win
             # Negate the times for `First`, so that each group's maximum is the winning time in both cases.
             sign = -1 if isinstance(aggregate, First) else 1
             ranks = np.where(kept, companion[rows] * sign, -np.inf)
@@ -270,10 +271,10 @@ class _Groups:
         numbers = _doubles(cells) if as_doubles else None
         add: Callable[[Any, Any], Any] = aggregate.add_many
         if isinstance(aggregate, TimeWeighted) and numbers is not None:
-            numbers = np.column_stack([self._batch.t_event[rows], numbers])
+            numbers = np.column_stack([self._ordered_s()[rows], numbers])
             add = partial(add_points, aggregate)
         elif column.takes_times:
-            companion = self._batch.t_event
+            companion = self._ordered_s()
         values = _objects(cells).tolist() if numbers is None else numbers
         companions = None if companion is None else _objects(companion.take(rows))
         for start, end in pairwise(groups.searchsorted(edges).tolist()):
@@ -281,6 +282,9 @@ class _Groups:
             if companions is not None:
                 group_values = zip(companions[start:end], group_values, strict=True)
             yield add(aggregate.zero(), group_values)
+
+    def _ordered_s(self) -> NDArray[np.float64]:
+        return ordered_times_s(self._batch.t_event, self._batch.t_gen, self._batch.sequence)
 
 
 def _measured(

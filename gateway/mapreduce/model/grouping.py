@@ -22,6 +22,7 @@ from gateway.mapreduce.aggregates.shared_gaps import SharedGaps
 from gateway.mapreduce.aggregates.time_weighted import TimeWeighted, carrier_of, extremes_of
 from gateway.mapreduce.aggregates.windows import Windows
 from gateway.mapreduce.data import keys
+from gateway.mapreduce.data.arrival_order import ordered_s
 from gateway.mapreduce.data.keys import Key
 from gateway.mapreduce.data.records import AnyRecord
 from gateway.mapreduce.data.sorted_runs import Pair
@@ -130,7 +131,7 @@ class Column:
 
     def _timed_value(self, record: Any) -> tuple[float, Any] | None:
         value = self.value(record)
-        return None if value is None else (record.t_event, value)
+        return None if value is None else (ordered_s(record), value)
 
 
 def key_getter(parts: Sequence[Callable[[Any], Any]]) -> Callable[[Any], tuple[Key, ...]]:

@@ -7,6 +7,7 @@ from typing import Any
 
 from gateway.mapreduce.aggregates import Aggregate
 from gateway.mapreduce.aggregates.time_weighted import TimeWeighted
+from gateway.mapreduce.data.arrival_order import ordered_s
 from gateway.mapreduce.inputs.markers import has_no_value, is_gap_record, states_no_value
 from underlay.data.tables.parsing.cells import is_marker
 
@@ -30,9 +31,9 @@ def held_value(getter: Getter, field: str | None, record: Any) -> tuple[float, A
     """
     value = unless_marked(getter, record, otherwise=None)
     if value is not None:
-        return record.t_event, None if is_marker(value) else value
+        return ordered_s(record), None if is_marker(value) else value
     ends_hold = has_no_value(record) if field is None else states_no_value(record, field)
-    return (record.t_event, None) if ends_hold else None
+    return (ordered_s(record), None) if ends_hold else None
 
 
 def operand_at_marker(aggregate: Aggregate[Any, Any, Any], operand: Getter, record: Any) -> Any:
@@ -51,5 +52,5 @@ def without_markers(values: list[Any], numeric: Iterable[Getter], record: Any) -
         return values
     operands = (unless_marked(getter, record, otherwise=None) for getter in numeric)
     markers = list(filter(is_marker, operands))
-    markers += [(record.t_event, marker) for marker in markers]  # as `First` and `Last` get them
+    markers += [(ordered_s(record), marker) for marker in markers]  # as `First` and `Last` get them
     return [None if value in markers else value for value in values]

@@ -40,6 +40,7 @@ from gateway.mapreduce.aggregates import (
 from gateway.mapreduce.aggregates.shared_gaps import SharedGaps
 from gateway.mapreduce.aggregates.time_weighted import TimeWeighted
 from gateway.mapreduce.aggregates.windows import Windows
+from gateway.mapreduce.data.arrival_order import ordered_s
 from gateway.mapreduce.data.counters import report_misuse
 from gateway.mapreduce.inputs.splits import Selection
 from gateway.mapreduce.model.directions import is_direction, names_radians
@@ -428,7 +429,7 @@ def _timed(getter: Getter) -> Getter:
         is_pair = isinstance(value, tuple | list) and len(value) == 2
         if value is None or is_pair:
             return value
-        return record.t_event, value
+        return ordered_s(record), value
 
     return pair
 

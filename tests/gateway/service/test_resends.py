@@ -12,6 +12,7 @@ import pytest
 
 from birdhouse import import_files, undo_import
 from tests.gateway.service.served import served
+from tests.launcher import invoke
 from tests.waiting import PATIENCE_S, until
 
 pytestmark = [pytest.mark.integration, pytest.mark.linux, pytest.mark.needs("mosquitto")]
@@ -38,10 +39,10 @@ class Sensor:
         for value in values:
             self.service.patiently(f"/api/v1/topics/{self.topic}", body(value))
 
-    def load(self, *values):
+    def load(self, *values, replace=False):
         file = self._folder / "card.csv"
         file.write_text("time,device,leak\n" + "".join(f"{TIME_S},{self.name},{value}\n" for value in values))
-        return import_files(file, self.service.folder)
+        return import_files(file, self.service.folder, replace=replace)
 
     def stored(self):
         lines = self.service.patiently(f"/api/v1/devices/{self.name}/leak/observations?format=ndjson")
@@ -136,6 +137,27 @@ def test_an_import_has_the_states_that_came_live(sensor, values):
     assert sensor.load(*values).new == len(values) - 3
     assert sensor.load(*values).new == 0
     assert sensor.stored() == sorted(values)
+
+
+@pytest.mark.parametrize("values", [(0,), (1, 0), (1, 0, 1)])
+def test_a_correction_replaces_the_states_that_returned(sensor, values):
+    sensor.post(1, 0, 1)
+    assert sensor.load(*values, replace=True).replaced == 3 - len(values)
+    assert sensor.stored() == sorted(values)
+
+
+@pytest.mark.parametrize(("values", "hours"), [((1, 0), 0), ((0, 1), 4), ((0, 1, 0), 0), ((1, 0, 1), 4)])
+def test_the_last_state_of_a_second_holds_in_a_job(sensor, values, hours):
+    sensor.post(*values)
+    later = json.dumps({"time": TIME_S + 4 * 3600, "value": 0}).encode()
+    sensor.service.patiently(f"/api/v1/topics/{sensor.topic}", later)
+    settings = (
+        f"--set={setting}" for setting in (f"device={sensor.name}", "kind=leak", "window=1d", "how=time_on")
+    )
+    result = invoke(
+        ["job", "run", "resample", *settings, "--dir", sensor.service.folder, "--format", "jsonl"]
+    )
+    assert json.loads(result.stdout)["value"] == pytest.approx(hours, abs=1e-6), result.output
 
 
 def test_live_states_repeat_an_import_and_outlast_its_undo(sensor):

@@ -49,7 +49,7 @@ class Rows(NamedTuple):
 
 
 class ChartBuilder:
-    """Call `add` and `add_fields`, and then `finish` once. Add readings of equal time by rising rank."""
+    """Call `add` and `add_fields`, and then `finish` once."""
 
     def __init__(self) -> None:
         self._interval_s = _SHORTEST_INTERVAL_S
@@ -134,9 +134,9 @@ class ChartBuilder:
         return points, breaks
 
     def _rows(self, label: Label) -> Rows:
-        """Return the batch's readings with this label, sorted by time."""
+        """Return the batch's readings with this label, sorted by time and rank."""
         times_s, ranks, values = map(np.concatenate, zip(*self._batch[label], strict=True))
-        order = np.argsort(times_s, kind="stable")
+        order = np.lexsort((ranks, times_s))
         return Rows(times_s[order], ranks[order], values[order])
 
     def _sum_batch(self) -> None:

@@ -17,6 +17,7 @@ from gateway.ingest.http.answers import Chart
 from gateway.ingest.http.clients.node_client import NodeClient
 from gateway.ingest.http.views.chart_builder import ChartBuilder, Rows
 from gateway.ingest.http.views.chart_values import ChartValue, chart_value
+from gateway.mapreduce.data.arrival_order import ordered_times_s
 from gateway.messages import StoredRange, TimeRange
 from gateway.observations.validation import EVENT_S_MAX
 from gateway.storage.large_observations import stored_observation
@@ -28,6 +29,7 @@ from gateway.storage.series.values import ValueColumn, value_column
 _CACHED_BYTES_MAX = 256
 _DECODED_PER_TURN = 500
 _BLOCK_READS = 16
+_POSITION_BITS = 48
 
 
 async def read_chart(node: NodeClient, wanted: TimeRange, field: str = "") -> Chart:
@@ -43,35 +45,42 @@ async def read_chart(node: NodeClient, wanted: TimeRange, field: str = "") -> Ch
         page: SeriesPage = await node.ask(StoredRange(start, end, block_reads))
         # Loose readings may end a page early, and the blocks after them would be read in vain.
         block_reads = 1 if page.loose else _BLOCK_READS
-        for times_s, column in _columns(page, wanted.kind, field):
+        for times_s, ordered, column in _columns(page, wanted.kind, field):
             examples = await _decode(column.examples.values, wanted.kind, field)
             builder.add_fields(name for example in examples for name in example.fields)
-            ranks = np.arange(stored_count, stored_count + len(times_s))
+            # Readings of one time are in the order of their arrival, or else in that of their keys.
+            arrivals = np.rint(np.nan_to_num(ordered - times_s) * 1e6).astype(np.int64)
+            ranks = (arrivals << _POSITION_BITS) + np.arange(stored_count, stored_count + len(times_s))
             _add_column(builder, Rows(times_s, ranks, column.values), examples, column.examples.codes)
             stored_count += len(times_s)
         start = page.end
     return builder.finish(stored_count)
 
 
-def _columns(page: SeriesPage, kind: str, field: str) -> Iterator[tuple[Floats, ValueColumn]]:
-    """Yield a page's times and values as columns. Readings of equal time come in the order of their keys."""
+def _columns(page: SeriesPage, kind: str, field: str) -> Iterator[tuple[Floats, Floats, ValueColumn]]:
+    """Yield a page's times, their `ordered_s` and the values. Equal times are in the order of their keys."""
     blocks = list(page.blocks())
-    loose_times_s, loose_column = _loose_column(page.loose)
+    loose = _loose_columns(page.loose)
+    loose_times_s, _, _ = loose
     if page.loose and any(np.isin(loose_times_s, block.t_event).any() for block in blocks):
-        yield _loose_column(page.entries(len(page.loose) + sum(map(len, blocks))))
+        yield _loose_columns(page.entries(len(page.loose) + sum(map(len, blocks))))
         return
     for block in blocks:
-        yield block.t_event, _payload_column(block) if field else value_column(block, kind)
+        ordered = ordered_times_s(block.t_event, block.t_gen, block.sequence)
+        yield block.t_event, ordered, _payload_column(block) if field else value_column(block, kind)
     if page.loose:
-        yield loose_times_s, loose_column
+        yield loose
 
 
-def _loose_column(entries: dict[bytes, bytes]) -> tuple[Floats, ValueColumn]:
+def _loose_columns(entries: dict[bytes, bytes]) -> tuple[Floats, Floats, ValueColumn]:
     """Manifests and values that are not observations get the time NaN."""
     loose = list(map(stored_observation, entries.values()))
     times_s = np.array([row.t_event if row else nan for row in loose])
+    generated_s = np.array([row.t_gen if row else nan for row in loose])
+    sequences = np.array([row.id.sequence if row else 0 for row in loose])
     payloads = Coded.of(row.payload if row else b"" for row in loose)
-    return times_s, ValueColumn(payloads, np.full(len(loose), nan))
+    column = ValueColumn(payloads, np.full(len(loose), nan))
+    return times_s, ordered_times_s(times_s, generated_s, sequences), column
 
 
 def _payload_column(block: Block) -> ValueColumn:

@@ -18,6 +18,7 @@ from gateway.ingest.http.app import make_app
 from gateway.ingest.http.clients.supervisor_client import NetworkInfo, SupervisorClient
 from gateway.ingest.http.views import chart_builder
 from gateway.observations.readings import GAP_PAYLOAD
+from gateway.observations.validation import UNNUMBERED
 from gateway.storage.large_observations import stored_value
 from gateway.storage.series.codec import encode_blocks
 from gateway.storage.series.reader import read_page
@@ -145,6 +146,19 @@ def test_the_last_of_several_readings_with_one_time_is_the_state_that_holds(sent
     chart = chart_of(entries_of(({"value": value} for value in sent), step_s=0.0))
     (interval,) = chart["intervals"]
     assert (values_of(chart), interval["last"]) == (sent, sent[-1])
+
+
+@pytest.mark.parametrize("sent", [[True, False, True], [False, True, False], [False, True, True, False]])
+def test_readings_of_one_time_are_drawn_in_their_order_of_arrival_not_of_keys(sent):
+    entries = {}
+    for position, value in enumerate(sent):
+        payload = encode({"value": value, "rssi": position})
+        row = Observation(
+            ObservationId("cam", UNNUMBERED), "temperature", MAY_S, MAY_S + position / 1000, payload
+        )
+        entries[row.key() + (b":%024x" % (9 - position) if position else b"")] = row.encode()
+    chart = chart_of(dict(sorted(entries.items())))
+    assert (values_of(chart), chart["intervals"][0]["last"]) == (sent, sent[-1])
 
 
 @pytest.mark.parametrize(
