@@ -42,7 +42,9 @@ _AFTER_A_NAME = ("state", "set", "command", "value")
 _URL_PASSWORD = re.compile(
     r'(:(?:\\?/){2}[^\s/:"\[]{0,256}+:)'  # the user, after slashes that JSON may have escaped
     r"(?![0-9]*(?:[/?#,;\\]|\Z))"  # a port is no password
-    r'(?:[^\s"@:]++|:(?!\\?/))++(?:@[^\s"@/?,]*+(?=@))*+(?=@|\Z)'  # a dead letter may end in the password
+    # The groups are atomic, because Python 3.11.2 gets a possessive group with a lookahead wrong.
+    r'(?>(?:[^\s"@:]++|:(?!\\?/))+)(?>(?:@[^\s"@/?,]*+(?=@))*)'
+    r"(?=@|\Z)"  # a dead letter may end in the password
 )
 _PARAMETER_NAME = re.compile(r"(?<![\w.%\[\]-])([\w.%\[\]-]{1,256}+)=")
 _PARAMETER_VALUE = re.compile(r'[^\s&"\\]+')
