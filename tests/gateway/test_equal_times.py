@@ -11,11 +11,11 @@ from gateway.messages import Devices
 from gateway.observations.validation import UNNUMBERED
 from tests.gateway.alert_site import Site
 
-HOT = Route("phone", where={"celsius": Condition(above=30)}, on_change=True)
+HOT = Route("phone", where={"value": Condition(one_of=(35, 36, "hot"))}, on_change=True)
 
 
 def reading(value, time_s):
-    payload = msgspec.msgpack.encode(value)
+    payload = msgspec.msgpack.encode({"value": value})
     return Observation(ObservationId("nest", UNNUMBERED), "temperature", time_s, time_s, payload)
 
 
@@ -27,19 +27,25 @@ def send_with_one_time(site, gateways, values, pause_s):
 
 def stored(site):
     _, _, values, _ = site.do(b"BH.RANGE", b"obs:{nest}:", b"obs:{nest};", b"100")
-    return [msgspec.msgpack.decode(Observation.decode(value).payload) for value in values]
+    return [msgspec.msgpack.decode(Observation.decode(value).payload)["value"] for value in values]
 
 
 def latest(site):
     (device,) = site.ask(Devices())
-    return msgspec.msgpack.decode(device.latest[0].payload)
+    return msgspec.msgpack.decode(device.latest[0].payload)["value"]
 
 
 @pytest.mark.parametrize("gateway", ["a", "b", "ab"], ids=["asked", "other", "in turn"])
 @pytest.mark.parametrize("pause_s", [0.1, 8], ids=["at once", "found in between"])
 @pytest.mark.parametrize(
     ("values", "messages"),
-    [((35, 20), 2), ((35, 20, 35), 3), ((35, 20, 35, 35, 21), 4), ((35, 20, 36), 3), ((35, 20, 21), 2)],
+    [
+        ((35, 20), 2),
+        ((35, 20, 36), 3),
+        ((35, 20, 21), 2),
+        (("hot", "cold", "hot"), 3),
+        (("hot", "cold", "hot", "hot", 21), 4),
+    ],
 )
 def test_the_last_arrival_decides(values, messages, pause_s, gateway):
     site = Site("a", "b", report_silence=False, routes=(HOT,))
@@ -47,14 +53,14 @@ def test_the_last_arrival_decides(values, messages, pause_s, gateway):
     site.run(8)
     assert latest(site) == values[-1]
     assert len(site.texts) == messages
-    assert ("(alert" in site.texts[-1]) == (values[-1] > 30)
+    assert ("(alert" in site.texts[-1]) == (values[-1] in (35, 36, "hot"))
     site.restart("a", "b")
     site.run(8)
     assert latest(site) == values[-1]
 
 
 @pytest.mark.parametrize("pause_s", [0.1, 8], ids=["at once", "found in between"])
-@pytest.mark.parametrize("values", [(35, 20), (35, 20, 35), (35, 20, 35, 20), *permutations((35, 20, 21))])
+@pytest.mark.parametrize("values", [(35, 20), (1, 0, 1), (1, 0, 1, 0), *permutations((35, 20, 21))])
 def test_a_gateway_that_knows_only_the_store_has_the_last_value(values, pause_s):
     site = Site("a", "b", report_silence=False, are_peers=False)
     send_with_one_time(site, "b", values, pause_s)
@@ -78,10 +84,11 @@ def test_a_restart_between_values_with_one_time_leaves_the_last_one_latest(value
 @pytest.mark.parametrize(
     ("messages", "expected"),
     [
-        ([[35], [20], [35], [20], [35]], [35, 20, 35, 20, 35]),
-        ([[35], [35], [20], [20], [35], [35]], [35, 20, 35]),
-        ([[35], [20, 35], [20, 35]], [35, 20, 35]),
-        ([[35, 20], [35, 20], [35, 20]], [35, 20]),
+        ([[1], [0], [1], [0], [1]], [1, 0, 1, 0, 1]),
+        ([[1], [1], [0], [0], [1], [1]], [1, 0, 1]),
+        ([[1], [0, 1], [0, 1]], [1, 0, 1]),
+        ([[1, 0], [1, 0], [1, 0]], [1, 0]),
+        ([[35], [20], [35], [20], [35]], [35, 20]),
     ],
 )
 def test_each_change_is_stored_once_whichever_gateway_gets_it(gateways, messages, expected):
@@ -92,8 +99,9 @@ def test_each_change_is_stored_once_whichever_gateway_gets_it(gateways, messages
     assert stored(site) == expected
 
 
-def test_messages_that_do_not_wait_for_their_replies_keep_their_order():
+@pytest.mark.parametrize("values", [(35, 20), (1, 0)])
+def test_messages_that_do_not_wait_for_their_replies_are_retries_and_keep_their_order(values):
     site = Site("a", "b", report_silence=False)
-    send_with_one_time(site, "a", (35, 20, 35, 20), pause_s=0)
+    send_with_one_time(site, "a", values * 2, pause_s=0)
     site.run(1)
-    assert stored(site) == [35, 20, 35, 20]
+    assert (stored(site), latest(site)) == (list(values), values[-1])
