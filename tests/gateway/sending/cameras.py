@@ -4,12 +4,13 @@ import json
 from urllib.parse import quote
 
 from gateway.cluster.folder import ensure_local
+from gateway.service.ports import chosen_ports
 from tests.gateway.service.served import served
 from tests.ports import free_port
 
 
 def small_service(folder, settings=""):
-    ensure_local(folder, http=free_port(), replicas=1)
+    ensure_local(folder, replicas=1, **chosen_ports(free_port(), {}))
     with (folder / "cluster.toml").open("a") as file:
         file.write(settings)
     return served(folder)

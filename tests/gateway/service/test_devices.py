@@ -13,6 +13,7 @@ import pytest
 from edge.observation import Observation, ObservationId
 from gateway.cluster.folder import ensure_local
 from gateway.cluster.text import with_value
+from gateway.service.ports import chosen_ports
 from tests.gateway.service.coap_client import coap
 from tests.gateway.service.served import served
 from tests.launcher import invoke
@@ -29,7 +30,7 @@ CONTENT_FORMATS = {"json": 50, "msgpack": 42, "senml+json": 110, "senml+cbor": 1
 @pytest.fixture(scope="module")
 def service(tmp_path_factory):
     folder = tmp_path_factory.mktemp("devices") / "data"
-    ensure_local(folder, http=free_port(), replicas=1)
+    ensure_local(folder, replicas=1, **chosen_ports(free_port(), {}))
     file = folder / "cluster.toml"
     text = with_value(file.read_text(), "ingest", "shared_token", False)
     file.write_text(
