@@ -59,7 +59,9 @@ class Up:
         return port
 
     def http(self) -> httpx.Client:
-        return httpx.Client(base_url=f"http://127.0.0.1:{self.port('http')}", timeout=20.0)
+        # By default, httpx and uvicorn both close an idle connection after 5 s, so a request may be lost.
+        limits = httpx.Limits(keepalive_expiry=1.0)
+        return httpx.Client(base_url=f"http://127.0.0.1:{self.port('http')}", timeout=20.0, limits=limits)
 
 
 @contextmanager
