@@ -101,7 +101,8 @@ def test_every_answer_matches_the_openapi_document(http):
     http.delete("/api/v1/faults")
     entry = "/api/v1/imports/0123abcd"
     http.put(entry, json={"readings": 0, "sources": []})
-    for path in ("/api/v1/imports", "/api/v1/imports/size", "/api/v1/imports/conflicts", f"{entry}/readings"):
+    steps = f"{entry}/readings", f"{entry}/replacements"
+    for path in ("/api/v1/imports", "/api/v1/imports/size", "/api/v1/imports/conflicts", *steps):
         http.post(path, content=b"\x90", headers={"Content-Type": "application/msgpack"})
     http.post(f"{entry}/complete")
     http.delete(entry)
