@@ -201,7 +201,6 @@ def _described(path: Path, layout: Layout, options: TableOptions) -> ImportedTab
             second_pass=(),
             coded_times_s={},
             copies=None,
-            cut_digits_max={},
             sections=(),
             repeats_header=False,
             diagnostics=(),

@@ -141,9 +141,7 @@ def _shared_layout(table: Table) -> Layout:
     stored = replace(
         table.layout, packing="", encoding="", first_line=0, sections=(), repeats_header=False, diagnostics=()
     )
-    return replace(
-        stored, device_name="", device_prefix=prefix, second_pass=(), copies=None, cut_digits_max={}
-    )
+    return replace(stored, device_name="", device_prefix=prefix, second_pass=(), copies=None)
 
 
 def _pieces(

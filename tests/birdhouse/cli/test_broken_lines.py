@@ -185,66 +185,30 @@ def write_levels(cells, header="time,level,humidity", end="\n"):
     Path("logs/a.csv").write_text("\n".join([header, *rows]) + end)
 
 
-def levels(count, form="{:.1f}"):
-    return [form.format(8 + n % 30 / 2) for n in range(count)]
+def levels(count):
+    return [f"{8 + n % 30 / 2:.1f}" for n in range(count)]
 
 
 @pytest.mark.parametrize("reader", READERS)
 @pytest.mark.parametrize("count", [30, 60_000])
-def test_rows_that_end_within_a_number_are_bad_rows(reader, count):
-    cells = [f"{level},ok" for level in levels(count)]
-    cells[count // 2 + 7] = "2"
+def test_a_complete_last_row_without_a_line_end_counts(reader, count):
+    write_levels([*levels(count), "2"], "time,level", end="")
+    result = read(reader)
+    assert count_in(result) == count + 1
+    assert "warning" not in result.stderr
+
+
+@pytest.mark.parametrize("reader", READERS)
+def test_a_short_row_with_a_line_end_counts(reader):
+    cells = [f"{level},ok" for level in levels(30)]
+    cells[22] = "2"
     write_levels(cells, "time,level,status")
     result = read(reader)
-    assert count_in(result) == count - 1
-    assert f"line {count // 2 + 9}: the row ends within the number '2'" in result.stderr
-    assert "is used" not in result.stderr
-
-    write_levels([*levels(count), "21"], "time,level", end="")
-    result = read(reader)
-    assert count_in(result) == count
-    assert f"line {count + 2}: the file ends within this row" in result.stderr
-    assert "is used" not in result.stderr
+    assert count_in(result) == 30
+    assert "warning" not in result.stderr
 
 
-@pytest.mark.parametrize(
-    ("above", "last", "is_cut"),
-    [
-        pytest.param(levels(30), "21.", True, id="only the point is left"),
-        pytest.param(["21.5", "22.5"] * 10, "2", True, id="fewer digits than any other"),
-        pytest.param(["21.5", "22.5"] * 10, "23", False, id="the program may drop .0"),
-        pytest.param(["10", "11", "12"] * 10, "9", False, id="whole numbers"),
-        pytest.param(["10.5", "11.0", "12.5"], "9", False, id="too few rows to show a notation"),
-        pytest.param(levels(30, "{:g}"), "9", False, id="some whole numbers"),
-        pytest.param(levels(30, "{:.2f}"), "9.5", False, id="fewer decimals"),
-        pytest.param(levels(30), "0", False, id="a plain zero"),
-        pytest.param(levels(30), "-500", False, id="more digits than any other"),
-    ],
-)
-def test_only_a_number_that_breaks_the_notation_of_its_column_is_cut(above, last, is_cut):
-    write_levels([*above, last], "time,level", end="")
-    assert count_in(read("built-in job")) == len(above) + 1 - is_cut
-    cells = [f"{level},ok" for level in above]
-    write_levels([*cells[:2], last, *cells[2:]], "time,level,status")
-    assert count_in(read("built-in job")) == len(above) + 1 - is_cut
-
-
-@pytest.mark.parametrize(
-    ("cells", "header"),
-    [
-        pytest.param([*levels(30), "9"], "time,level", id="a line end follows"),
-        pytest.param(["1.0,ok", *levels(30)], "time,level,status", id="empty cells are omitted"),
-        pytest.param(["1.0,on", "5"] * 30, "time,level,status", id="short rows have their own notation"),
-    ],
-)
-def test_ordinary_rows_are_not_taken_for_cut_ones(cells, header):
-    write_levels(cells, header)
-    assert count_in(read("built-in job")) == len(cells)
-
-
-def test_a_cut_number_is_found_among_files_that_are_alike():
-    for day, end in enumerate(["12.0\n", "120"]):
-        cells = ["120.0\n", *["1.0\n"] * 30, end]
-        rows = (f"{START_S + 86_400 * day + 60 * n},{cell}" for n, cell in enumerate(cells))
-        Path(f"logs/{day}.csv").write_text("time,level\n" + "".join(rows))
-    assert count_in(read("built-in job")) == 63
+@pytest.mark.parametrize("reader", READERS)
+def test_a_last_row_may_omit_empty_cells_as_the_others_do(reader):
+    write_levels(["1.0,ok", *levels(30), "45"], "time,level,status", end="")
+    assert count_in(read(reader)) == 32

@@ -142,22 +142,6 @@ def test_a_second_pass_over_a_reducers_values_is_reported(tmp_path, second, time
     assert sum(by for name, by in outcome.result.facts.misuses.items() if "second pass" in name) == times
 
 
-@pytest.mark.parametrize(
-    ("header", "rows", "warns"),
-    [
-        ("temperature,humidity", ["21.5,50\n", "22.5,52\n", "2\n"], True),
-        ("temperature,humidity", ["21.5,50\n", "2\n", "22.5,52\n"], True),
-        ("temperature", ["21.5\n", "22.5\n", "2"], True),
-        ("temperature", ["21.5\n", "22.5\n", "2\n"], False),
-        ("temperature", ["21.5\n", "22.5\n", "23.5"], False),
-        ("temperature,remark", ["21.5\n", "22.5\n", "23.5,door open\n"], False),
-    ],
-)
-def test_a_row_that_a_power_cut_ended_is_named(tmp_path, header, rows, warns):
-    text = f"time,{header}\n" + "".join(f"171732240{n},{row}" for n, row in enumerate(rows))
-    assert (",2' ends early" in text_of(outcome_of(tmp_path, "hourly", text), "malformed-row")) == warns
-
-
 def test_a_footer_does_not_hide_that_the_kind_is_another(tmp_path):
     text = "time,temperatur\n2024-06-01 10:00,20\n2024-06-01 11:00,21\nSumme,41\n"
     with pytest.raises(InputError, match="did you mean --set kind=temperatur"):

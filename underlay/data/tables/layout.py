@@ -163,9 +163,6 @@ class Layout(msgspec.Struct, frozen=True, omit_defaults=True):
     """By device, the times whose rows keep their error codes, as the store has them."""
     partial_zone: str = ""
     """A zone other than UTC that some times have, while others have none. See `mixed_zones`."""
-    cut_digits_max: dict[int, int] = {}
-    """By column: if a row ends early in a number without decimals and with at most so many digits, the number
-    was cut off. See `cut_rows`."""
 
     def with_missing(self, options: TableOptions) -> Layout:
         """A copy that knows which cells are no values."""

@@ -21,9 +21,9 @@ from msgspec.structs import replace
 
 from underlay.data import rules
 from underlay.data.meaning import UNIX_S_MAX, unit_name
-from underlay.data.tables.checking.cut_rows import cut_rows, with_cut_digits
 from underlay.data.tables.checking.file_rules import apart
 from underlay.data.tables.checking.series_rules import Rows, check_series
+from underlay.data.tables.checking.stray_quotes import about_stray_quotes
 from underlay.data.tables.checking.units import (
     Usage,
     mixed_kinds,
@@ -293,7 +293,6 @@ def _completed_alike(
         sections=(),
         repeats_header=False,
         partial_zone="",
-        cut_digits_max={},
         diagnostics=shared.diagnostics,
     )
     search_other = partial(_searched_like, model=model, options=options)
@@ -373,8 +372,7 @@ def _examined(path: Path, layout: Layout, options: TableOptions) -> tuple[Layout
             ending_in_number = [row for row in rows if QUANTITY.fullmatch(row[-1])]
             strict = 2 * len(ending_in_number) > len(sample)
         layout = replace(layout, strict_width=strict, time_range_s=_time_range_s(layout, rows))
-    layout = with_cut_digits(layout, sample, whole=whole)
-    layout = layout.noting(*cut_rows(path, layout, sample, more_quotes=quoted and not whole))
+    layout = layout.noting(*about_stray_quotes(path, layout, sample, more_quotes=quoted and not whole))
     if not options.decimal:
         layout = _without_lists(layout, rows)
         layout = layout.noting(*_about_thousands(layout, rows))

@@ -4,6 +4,6 @@
   it.
 - Which files or sheets are one device? `dated_files` and `sheet_devices`, using `time_spans` and `agreement`.
 - Could a column name the devices that are named after files? `file_devices`.
-- Are rows damaged? `cut_rows`. Are units mixed? `units`.
+- Have quotes joined rows? `stray_quotes`. Are units mixed? `units`.
 - Is a number an error code or a reading? `doubtful_codes`.
 """

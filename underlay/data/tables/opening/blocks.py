@@ -17,7 +17,7 @@ from typing import IO, Any
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening import containers
 from underlay.data.tables.opening.json_lines import BrokenJson, decode_json, objects_in, plain_text
-from underlay.data.tables.opening.last_rows import CUT_LINE, ends_in_cut_number, is_short, omits_cells
+from underlay.data.tables.opening.last_rows import CUT_LINE, is_short, omits_cells
 from underlay.data.tables.opening.lines import LINE_BYTES_MAX, LONG_LINE, TOO_LONG, Lines, whole_lines
 from underlay.data.tables.opening.row_repairs import repaired
 from underlay.errors import InputError
@@ -193,10 +193,8 @@ def count_lines(data: bytes) -> int:
 
 def _is_cut(text: bytes, path: Path, layout: Layout) -> bool:
     """Whether a piece of `whole_lines` is a last row that was cut off. See `last_rows`."""
-    if text.endswith(b"\n"):
+    if text.endswith(b"\n") or not is_short(text, layout):
         return False
-    if not is_short(text, layout):
-        return ends_in_cut_number(text, layout)
     # The start of the file decides, so that the answer does not depend on how the file is divided.
     lines = (line for _, data in text_blocks(path, layout) for line in data.split(b"\n")[:-1])
     first_at = layout.first_line - 1

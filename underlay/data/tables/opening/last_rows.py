@@ -2,8 +2,6 @@
 
 Such a row has no line end and fewer cells than the header. Its last number may have lost digits: `21.5` reads
 as `2`. Some programs leave out the empty cells at the end of a row, so the earlier rows have a say.
-
-A row of full width may be cut too. Only its number can show that (see `checking.cut_rows`).
 """
 
 from __future__ import annotations
@@ -17,7 +15,6 @@ from underlay.data.tables.opening.row_repairs import COMMA_IN_TIME
 CUT_LINE = b"\0CUT\0"
 """Stands for the text of a row that was cut off."""
 _NUMBER = re.compile(r"[-+]?\d[\d.,]*")
-_WITHOUT_DECIMALS = re.compile(r" *[-+]?(\d+)[.,]?")
 
 
 def is_short(line: bytes, layout: Layout) -> bool:
@@ -26,23 +23,6 @@ def is_short(line: bytes, layout: Layout) -> bool:
         return False
     cells = _cells(line, layout)
     return 0 < len(cells) < len(layout.names) and bool(_NUMBER.fullmatch(cells[-1].lstrip()))
-
-
-def ends_in_cut_number(line: bytes, layout: Layout) -> bool:
-    """Whether a line without a line end has all cells, but its last number lacks the decimals."""
-    if not layout.cut_digits_max or layout.sections or line.count(b'"') % 2 or line.endswith((b'"', b"\r")):
-        return False
-    cells = _cells(line, layout)
-    return len(cells) == len(layout.names) and has_cut_number(cells, layout)
-
-
-def has_cut_number(cells: list[str], layout: Layout) -> bool:
-    """Whether the last cell of a row that ends early has lost its decimals."""
-    digits_max = layout.cut_digits_max.get(len(cells) - 1)
-    if not digits_max or cells[-1].strip() == "0":  # many programs write zero without decimals
-        return False
-    number = _WITHOUT_DECIMALS.fullmatch(cells[-1])
-    return number is not None and len(number[1]) <= digits_max
 
 
 def omits_cells(lines: list[bytes], layout: Layout) -> bool:

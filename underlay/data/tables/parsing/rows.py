@@ -18,7 +18,7 @@ from typing import Any, NamedTuple, TypeVar
 from underlay.data.meaning import convert, unit_name
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.opening.blocks import BROKEN_LINE, Block
-from underlay.data.tables.opening.last_rows import CUT_LINE, has_cut_number
+from underlay.data.tables.opening.last_rows import CUT_LINE
 from underlay.data.tables.opening.lines import LONG_LINE, TOO_LONG
 from underlay.data.tables.parsing.cells import EMPTY_CELLS, GAP_FIELDS, name_of, number_of, value_parser
 from underlay.data.tables.parsing.error_codes import CodeLog
@@ -297,8 +297,6 @@ def fitted(cells: list[str], layout: Layout) -> list[str]:
         last_needed_at = max(layout.device, layout.kind, value_at, layout.payload, *layout.time, *layout.tags)
     if len(cells) <= last_needed_at or "".join(cells[width:]).strip():
         raise ValueError(f"{len(cells)} columns, but the header has {width}")
-    if len(cells) < width and not is_regular and has_cut_number(cells, layout):
-        raise ValueError(f"the row ends within the number {cells[-1].strip()!r}")
     return cells[:width] + [""] * (width - len(cells))
 
 
