@@ -25,6 +25,7 @@ TOKEN_READABLE = Rule("token-file-readable", "warning", "Every user of this mach
 MISSPELLED_KIND = Rule("misspelled-kind", "warning", "A kind with limits looks like a misspelled usual kind.")
 
 ESTIMATE = Rule("approximate-result", "note", "A distinct count is an estimate.")
+LOCAL_DAYS = Rule("local-days", "note", "Windows and bounds follow the zone that all input times have.")
 COPIES_DROPPED = Rule("copies-dropped", "note", "Readings that occur several times are counted once.")
 UNITS_CONVERTED = Rule("units-converted", "note", "Stored readings are converted to one unit.")
 ROWS_UNUSED = Rule("rows-unused", "note", "Some rows have no value, or the job does not select them.")

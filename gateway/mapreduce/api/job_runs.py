@@ -7,7 +7,8 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
-from datetime import UTC
+from datetime import UTC, datetime, timedelta
+from math import inf
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -20,12 +21,22 @@ from gateway.mapreduce.compute.interval_files import with_file_intervals
 from gateway.mapreduce.data.errors import OBJECT_FILE, JobFailed
 from gateway.mapreduce.duplicates.planning import plan_again, plan_job
 from gateway.mapreduce.executors.local import run_local
+from gateway.mapreduce.inputs.day_zone import day_zone
 from gateway.mapreduce.inputs.splits import InputPlan, Inputs, plan_inputs
 from gateway.mapreduce.inputs.stored.long_kinds import about_unknown_names
 from gateway.mapreduce.loading.job_input import expected_input
 from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.loading.job_modules import file_source, fitted
-from gateway.mapreduce.model.job import SOURCE_BYTES_MAX, Job, JobSource, Plain, has_file_options, with_table
+from gateway.mapreduce.model.job import (
+    SOURCE_BYTES_MAX,
+    Job,
+    JobSource,
+    Plain,
+    has_file_options,
+    stated_selection,
+    with_table,
+    with_zone,
+)
 from gateway.mapreduce.output.diagnosis import diagnose, empty_fields, explaining_no_output, layouts_as_read
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.unknown_names import Series
@@ -80,21 +91,18 @@ def source_of(
         if isinstance(job, Job):
             from gateway.mapreduce.loading.objects import object_source
 
-            # Local times should get local days, so give the job the table's zone.
-            zone = table.timezone or job.table.timezone
-            if job.in_zone and times.table_zone(zone) is not UTC:
-                job = job.in_zone(job, zone)
             source = object_source(job, settings)
         elif path.suffix == ".py" or path.is_file():
             source = file_source(path, settings)
         else:
             if times.table_zone(table.timezone) is not UTC and job in ready.WINDOWED:
-                settings.setdefault("timezone", table.timezone)  # local times should get local days
+                settings.setdefault("timezone", table.timezone)
             source = ready.ready_made(str(job), settings)
         job_table = load(with_table(source, table)).table
         if job_table.schema and not table.schema and reads_files:
             table = embedded(job_table, path.parent)
         source = with_table(source, table)
+        source = _with_stated_zone(source)
     except OSError as error:
         raise InputError(f"cannot be read: {error.strerror}", file=path) from error
     except UnicodeDecodeError as error:
@@ -102,6 +110,15 @@ def source_of(
     except JobFailed as error:
         raise InputError(str(error)) from error
     return source
+
+
+def _with_stated_zone(source: JobSource) -> JobSource:
+    """Let the windows and bounds that name no zone follow the table's."""
+    job = load(source)
+    if not job.in_zone or times.table_zone(job.table.timezone) is UTC:
+        return source
+    in_zone = with_zone(source, job.table.timezone)
+    return in_zone if job.window_s or load(in_zone).source != job.source else source
 
 
 def gateway(at: str | ApiClient) -> JobApiClient:
@@ -192,14 +209,36 @@ def _run_on_dask(source: JobSource, inputs: Inputs, scheduler: str, workers: int
 
 
 def _detected(source: JobSource, inputs: Inputs) -> tuple[JobSource, InputPlan]:
-    """Detect the files' layouts. The job may get another default kind, and the files' interval."""
+    """Detect the files' layouts. The job may get another default kind, and their zone and interval."""
     plan = plan_inputs(inputs, expected_input(source))
     layouts = [layout for layout in plan.layouts if layout]
     kind = kind_instead_of_default(layouts, expected_input(source).wanted)
     if kind:
         source = msgspec.structs.replace(source, parameters={**source.parameters, "kind": kind})
         plan = plan_inputs(plan.paths, expected_input(source))
-    return with_file_intervals(source, plan), plan
+    return with_file_intervals(_with_file_zone(source, plan), plan), plan
+
+
+def _with_file_zone(source: JobSource, plan: InputPlan) -> JobSource:
+    """Let the windows and bounds that name no zone follow the files' times. Raises BadFile."""
+    job = load(source)
+    has_bounds = job.source.since_s > -inf or job.source.until_s < inf
+    if job.table.timezone or not (job.window_s or has_bounds) or (job.window_s and not job.in_zone):
+        return source
+
+    def differs_from_utc(zone: str) -> bool:
+        local_job = load(with_zone(source, zone))
+        if stated_selection(local_job) != stated_selection(job):
+            return True
+        if not local_job.timezone:
+            return False
+        # A named zone has one offset in winter and another in summer.
+        starts = (datetime(2025, month, 1, tzinfo=times.table_zone(zone)) for month in (1, 7))
+        offsets_s = ((start.utcoffset() or timedelta()).total_seconds() for start in starts)
+        return any(offset_s % job.window_s for offset_s in offsets_s)
+
+    zone = day_zone(plan.tables, differs_from_utc)
+    return with_zone(source, zone) if zone else source
 
 
 def _run_over_store(source: JobSource, at: str | ApiClient) -> Result:

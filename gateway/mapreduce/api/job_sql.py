@@ -6,7 +6,9 @@ There are two views. `readings` has a row for each reading, and `source` has the
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Iterator, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -29,6 +31,7 @@ from gateway.mapreduce.duplicates.planning import (
     may_have_repeats,
 )
 from gateway.mapreduce.inputs.bounds import narrowed
+from gateway.mapreduce.inputs.day_zone import about_day_zone, day_zone
 from gateway.mapreduce.inputs.splits import AmbiguousFile, BadFile, InputPlan, Selection, plan_inputs
 from gateway.mapreduce.inputs.units import UNIT_RULE_PARAMETER, Conversions
 from gateway.mapreduce.loading.job_input import expected_input
@@ -41,7 +44,6 @@ from gateway.mapreduce.model.job import (
     with_table,
 )
 from gateway.mapreduce.output.copies import COUNT_ALL, COUNT_ONCE, dropped_copies
-from gateway.mapreduce.output.diagnosis import local_zone
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.unknown_names import listed_names
 from gateway.mapreduce.sql.any_table import plan_source
@@ -66,11 +68,12 @@ from underlay.data.tables.columns.time_columns import NoTimeColumn
 from underlay.data.tables.opening.locations import InputName, input_files
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.schema import embedded
-from underlay.data.times import zone_of
+from underlay.data.times import parse_bound, zone_of
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
 from underlay.support.stages import announce
 
+_TIME_WITHOUT_ZONE = re.compile(r"\d{4}-\d\d?-\d\d?([ T][\d:.]+)?")
 _CHANGED_BY_COPIES = ("count", "sum", "fsum", "avg", "favg", "mean", "median", "quantile", "stddev", "var_")
 """The name prefixes of SQL aggregates whose result changes if a reading is counted twice."""
 
@@ -110,16 +113,22 @@ def _run_sql(
     units: Conversions,
     parameters: dict[str, Plain] | None,
     marked: InputPlan | None = None,
+    file_zone: str | None = None,
 ) -> Outcome:
-    """`marked` is the plan of a first attempt, in which a file turned out to repeat some of its rows."""
+    """`marked` is the plan of a first attempt, in which a file turned out to repeat some of its rows.
+
+    `file_zone` is the result of `day_zone`, if an earlier attempt has found it.
+    """
     parameters = parameters or {}
     same_instant = _same_instant_rule(parameters, has_files=bool(paths))
     rule = unit_rule(parameters)
     limit = BadRowsLimit.of(parameters)
     table = embedded(table)
+    zone = table.timezone or file_zone or ""
+    bounds = {"since": since, "until": until}
     try:
-        zone_of(table.timezone)
-        selection = narrowed(Selection(), {"since": since, "until": until}, table.timezone)
+        zone_of(zone)
+        selection = narrowed(Selection(), bounds, zone)
     except ValueError as error:
         raise InputError(str(error)) from error
     usage = QueryUsage(without_comments(query))
@@ -148,10 +157,14 @@ def _run_sql(
         plan = _with_copies(_plan_readings(paths, export, usage, rule), usage, same_instant)
     else:
         plan = _with_copies(plan_source(paths, table), usage, same_instant)
+    if file_zone is None and not table.timezone:
+        file_zone = day_zone(plan.tables, partial(_depends_on_zone, usage, bounds))
+        if file_zone:
+            return _run_sql(query, paths, table, since, until, at, casts, units, parameters, plan, file_zone)
 
     announce("loading the data")
     outcome = Outcome("sql", Result((), 0.0, ()), from_files=True, inputs=plan.paths)
-    with open_database(table.timezone) as (database, folder):
+    with open_database(zone) as (database, folder):
         if needs_source and not paths:
             outcome = run(export, "birdhouse", plan, at=at)
             chosen, warnings = views_of_store(
@@ -173,7 +186,7 @@ def _run_sql(
             warnings_of_source, may_repeat = source_of_files(
                 database,
                 plan,
-                table,
+                replace(table, timezone=zone),  # for further columns of times
                 selection,
                 casts or {},
                 SourceCodes(usage),
@@ -188,7 +201,9 @@ def _run_sql(
         elif needs_source:
             loaded = replace(loaded, records=len(database.view("readings")))  # without the remainders
         if may_repeat and (without_repeats := mark_repeats(plan)).files != plan.files:
-            return _run_sql(query, paths, table, since, until, at, casts, units, parameters, without_repeats)
+            return _run_sql(
+                query, paths, table, since, until, at, casts, units, parameters, without_repeats, file_zone
+            )
         if not same_instant and (plan.doubtful_repeat or plan.has_overlap) and aggregates(database, usage):
             _check_same_instants(usage, export, plan, loaded.findings)
         if reads_store:
@@ -208,8 +223,9 @@ def _run_sql(
         if len(database.extract_statements(query)) > 1:
             make_table(database)  # an earlier statement may turn off the access to files, or replace one
         announce("running the query")
-        result = run_query(database, query, loaded, table.timezone, _headings(plan))
-    diagnostics += _about_query(usage, plan, loaded, table.timezone)
+        result = run_query(database, query, loaded, zone, _headings(plan))
+    diagnostics += _about_zone(usage, zone, is_stated=bool(table.timezone))
+    diagnostics += _about_query(usage, plan, loaded)
     return replace(outcome, result=result, diagnostics=tuple(diagnostics), source=None)
 
 
@@ -364,13 +380,23 @@ def _load_readings(
     return outcome
 
 
-def _about_query(usage: QueryUsage, plan: InputPlan, exported: Result, timezone: str) -> Iterator[Diagnostic]:
+def _depends_on_zone(usage: QueryUsage, bounds: dict[str, str | None], zone: str) -> bool:
+    """Whether a query may select or group other rows in this zone than in UTC."""
+    if usage.reads_calendar() or any(map(_TIME_WITHOUT_ZONE.fullmatch, usage.strings)):
+        return True
+    return any(parse_bound(name, bound, zone) != parse_bound(name, bound) for name, bound in bounds.items())
+
+
+def _about_zone(usage: QueryUsage, timezone: str, *, is_stated: bool) -> Iterator[Diagnostic]:
     zone = sql_zone(timezone)
-    if zone != "UTC" and usage.calls("time_bucket") and zone not in usage.strings:
+    has_utc_buckets = zone != "UTC" and usage.calls("time_bucket") and zone not in usage.strings
+    if has_utc_buckets and (is_stated or usage.reads_calendar()):
         yield rules.UTC_WINDOWS("time_bucket follows UTC", f"Pass {zone!r} as its third argument.")
-    if not timezone and usage.reads_calendar() and (file_zone := local_zone(plan.tables)):
-        hint = f"For local time, use --timezone {file_zone}, or the zone's name if its clocks change."
-        yield rules.UTC_WINDOWS("the query's hours and days follow UTC, unlike the input's", hint)
+    elif timezone and not is_stated:
+        yield about_day_zone(timezone)
+
+
+def _about_query(usage: QueryUsage, plan: InputPlan, exported: Result) -> Iterator[Diagnostic]:
     kinds = exported.findings.kinds if exported.findings else []
     if len(kinds) < 2 or "kind" in usage.names:
         return

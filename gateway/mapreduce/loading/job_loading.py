@@ -49,6 +49,7 @@ from gateway.mapreduce.model.job import (
     SOURCE_BYTES_MAX,
     TABLE_PARAMETER,
     UNIT_PARAMETER,
+    ZONE_PARAMETER,
     Job,
     JobSource,
     Plain,
@@ -92,6 +93,7 @@ def _load_uncached(source: JobSource) -> Job:
     table_json = str(parameters.pop(TABLE_PARAMETER, "{}"))
     imported_json = str(parameters.pop(IMPORTED_PARAMETER, "{}"))
     interval_s = parameters.pop(INTERVAL_PARAMETER, None)
+    zone = str(parameters.pop(ZONE_PARAMETER, ""))
     if same_instant not in ("keep", "once"):
         raise JobFailed(f"job {source.name}: {SAME_INSTANT_PARAMETER} can only be set to keep or once")
     try:
@@ -113,6 +115,11 @@ def _load_uncached(source: JobSource) -> Job:
 
     with as_bad_file():
         job = replace(job, table=TableOptions.updated(job.table, table), imported=imported)
+    if zone and job.in_zone:
+        try:
+            job = job.in_zone(job, zone)
+        except ValueError as error:
+            raise JobFailed(f"job {source.name}: {error}") from error
     # As a parameter, `keep` leaves tables converted, because jobs of release 0.4.0 rely on that.
     if unit_rule(source.parameters) == "convert":
         job = replace(job, units="convert")
@@ -133,7 +140,7 @@ def _load_uncached(source: JobSource) -> Job:
     if depends_on_intervals(job):
         job = _with_intervals(source, job, interval_s)
     if bounds:
-        job = _bounded(source, job, bounds)
+        job = _bounded(source, job, bounds, job.timezone or zone or job.table.timezone)
     if same_instant == "once" and not isinstance(job.operator, Grouping):
         raise JobFailed(f"job {source.name}: {SAME_INSTANT_PARAMETER}=once needs .aggregate()")
     return job
@@ -214,11 +221,9 @@ def _with_intervals(source: JobSource, job: Job, interval_s: Plain) -> Job:
     return with_interval_ends(job) if tables else job
 
 
-def _bounded(source: JobSource, job: Job, bounds: Mapping[str, Plain]) -> Job:
+def _bounded(source: JobSource, job: Job, bounds: Mapping[str, Plain], zone: str) -> Job:
     try:
-        selection = narrowed(
-            job.source.shifted(-lag_of(job.operator)), bounds, job.timezone or job.table.timezone
-        )
+        selection = narrowed(job.source.shifted(-lag_of(job.operator)), bounds, zone)
     except ValueError as error:
         raise JobFailed(f"job {source.name}: {error}") from error
     return with_bounds(job, selection)

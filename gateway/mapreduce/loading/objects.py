@@ -12,7 +12,6 @@ import sys
 import zlib
 from base64 import b64decode, b64encode
 from collections.abc import Callable, Iterator
-from dataclasses import replace
 from functools import partial
 from io import BytesIO
 from operator import attrgetter
@@ -51,7 +50,7 @@ def object_source(given: Job, parameters: dict[str, Plain]) -> JobSource:
     data = BytesIO()
     pickler = _Pickler(data)
     try:
-        pickler.dump(replace(given, in_zone=None))
+        pickler.dump(given)
     except (pickle.PicklingError, TypeError) as error:
         hint = "its functions must not refer to an open file, a connection or a lock"
         raise InputError(f"cannot be sent to workers: {error}", key="job", hint=hint) from error

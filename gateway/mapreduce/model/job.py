@@ -40,6 +40,8 @@ IMPORTED_PARAMETER = "input.imported"
 """`Job.imported` as JSON. The gateway adds it from its catalogue."""
 INTERVAL_PARAMETER = "input.interval_s"
 """Set if the files' times end intervals: their length, or 0 if the job needs none. See `interval_files`."""
+ZONE_PARAMETER = "input.zone"
+"""The zone of the windows and bounds that name none. It comes from `--timezone` or from the files' times."""
 UNIT_PARAMETER = "input.unit."
 """Followed by a kind: the unit to which its stored readings are converted."""
 
@@ -72,7 +74,7 @@ class Job:
         needs_sequence: refuse input files without a column of sequence numbers.
         counts_rows: read a row as one record, even if it has a column for each kind, unless an
             aggregation selects or groups by kinds.
-        in_zone: moves the job's windows to a time zone. `Observations.window` sets it if they name none.
+        in_zone: moves the job's windows and bounds to a time zone. `Observations` sets it if they name none.
         imported: the imported series and columns that the job may name. The gateway sets it.
         rebuilds_rows: whether tasks join imported readings to rows. It follows from `imported`.
         units: `"convert"` gives the job each kind in one unit. With `"keep"`, each reading has the unit
@@ -250,6 +252,11 @@ def with_table(source: JobSource, table: TableOptions) -> JobSource:
         return source
     parameters = {**source.parameters, TABLE_PARAMETER: msgspec.json.encode(table).decode()}
     return msgspec.structs.replace(source, parameters=parameters)
+
+
+def with_zone(source: JobSource, zone: str) -> JobSource:
+    """Give a zone to the windows and bounds that name none."""
+    return msgspec.structs.replace(source, parameters={**source.parameters, ZONE_PARAMETER: zone})
 
 
 def unit_rule(parameters: Mapping[str, Plain]) -> str:

@@ -64,7 +64,7 @@ class Observations:
     Args:
         kind, device: glob patterns.
         since, until: bounds on `t_event`, as Unix seconds or ISO 8601. A time without an offset is in
-            the zone of the windows, by default UTC.
+            the zone of the windows.
         table: how to read input files, such as which column is which.
         units: `"convert"` or `"keep"`, as in `Job`.
         records: `"rows"` or `"readings"`, as in `Job`.
@@ -91,7 +91,7 @@ class Observations:
         self._value: Getter = VALUE
         self._windows: Windows | None = None
         self._fill: str | float | None = None
-        self._in_zone: Callable[[Job, str], Job] | None = None
+        self._in_zone: Callable[[Job, str], Job] | None = partial(_in_zone, self._span)
         self._quantity: str | None = None
         """The kind or column that the user of a ready-made job has selected."""
 
@@ -133,7 +133,8 @@ class Observations:
             slide: the interval between window starts. The default is `size`.
             lateness: emit a window only if the latest event is this far past its end. `"0s"` requires any
                 event after its end. By default, every window is emitted.
-            timezone: follow the clock of this zone, such as `"Europe/Berlin"`, instead of UTC.
+            timezone: follow the clock of this zone, such as `"Europe/Berlin"`. The default is the zone that
+                all times of the input files have, or else UTC.
             fill: give windows without readings a row: `"empty"`, the `"previous"` row, the `"last"` reading,
                 `"linear"` or a number.
             gap_max: the windows of a longer gap stay empty. A time-weighted value holds at most this long.
@@ -141,6 +142,8 @@ class Observations:
             interval_start, interval_end: each time is the start, or the end, of an interval of this length.
                 A reading counts where its interval starts. A time-weighted value holds for that interval.
         """
+        selection = select(self.selection.kind, self.selection.device, *self._span, timezone)
+        in_zone = None if timezone else self._in_zone
         if size == "":
             if (
                 slide
@@ -152,11 +155,8 @@ class Observations:
                 or offset not in (0, "0h")
             ):
                 raise ValueError("fill, offset and similar options need a window, such as window=1d")
-            return self._with(
-                selection=select(self.selection.kind, self.selection.device, *self._span, timezone)
-            )
+            return self._with(selection=selection, _in_zone=in_zone)
         windows = Windows.of(size, slide, lateness, timezone, offset)
-        selection = select(self.selection.kind, self.selection.device, *self._span, timezone)
         if fill is not None:
             fill = fill_method(fill)
         if gap_max is not None:
@@ -172,9 +172,6 @@ class Observations:
             windows = structs.replace(
                 windows, gap_max_s=length_s, interval_s=length_s, lag_s=lag_s, interval_source="job"
             )
-        # Only windows without a zone or a slide, and of whole seconds, can be given a zone later.
-        can_move = not timezone and windows.slide_s == windows.size_s and windows.size_s.is_integer()
-        in_zone = partial(_in_zone, self._span) if can_move else None
         return self._with(selection=selection, _windows=windows, _fill=fill, _in_zone=in_zone)
 
     def aggregate(self, *, reduces: int = REDUCES, **columns: Any) -> Job:
@@ -271,6 +268,7 @@ class Observations:
         options.setdefault("table", self._table)
         options.setdefault("units", self._units)
         options.setdefault("records", self._records)
+        options.setdefault("in_zone", self._in_zone)
         where = self._where
         has_ignored_steps = bool(self._keys or self._windows) or self._value is not VALUE
         if where is None and not has_ignored_steps:
@@ -399,14 +397,16 @@ def series(query: Observations, by: str, value: str) -> Observations:
 
 def _in_zone(span: tuple[float | str | None, float | str | None], job: Job, zone: str) -> Job:
     """The job as if `window` had been given the zone. `span` has its bounds as they were written."""
-    grouping = job.operator
-    if not isinstance(grouping, Grouping) or not grouping.windows:
-        return job
     source = stated_selection(job)
     # If the bounds are still those that were written, read them again in the new zone.
     if source == select(source.kind, source.device, *span):
         source = select(source.kind, source.device, *span, zone)
-    return with_windows(replace(job, timezone=zone), structs.replace(grouping.windows, zone=zone), source)
+    windows = job.operator.windows if isinstance(job.operator, Grouping) else None
+    if not windows:
+        return with_bounds(job, source)
+    if windows.slide_s != windows.size_s or not windows.size_s.is_integer():  # these cannot have a zone
+        return with_windows(job, windows, source)
+    return with_windows(replace(job, timezone=zone), structs.replace(windows, zone=zone), source)
 
 
 def _key_name(part: str | Getter) -> str:

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Collection, Iterator, Sequence
-from contextlib import contextmanager, suppress
-from datetime import UTC, datetime, timezone
+from contextlib import contextmanager
 from fnmatch import fnmatchcase
 from itertools import chain, islice
 from math import ceil
@@ -20,20 +19,19 @@ from gateway.mapreduce.compute.examination import examine
 from gateway.mapreduce.compute.files import records_of_file
 from gateway.mapreduce.data.errors import NoOutput
 from gateway.mapreduce.data.records import Record
+from gateway.mapreduce.inputs.day_zone import about_day_zone
 from gateway.mapreduce.inputs.splits import BadFile, FileSplit, InputPlan, Inputs, Selection, plan_inputs
-from gateway.mapreduce.jobs import WINDOWED
 from gateway.mapreduce.loading.job_input import expected_input, usage_of
 from gateway.mapreduce.loading.job_loading import is_added_bound, load, takes_parameter
 from gateway.mapreduce.loading.usage import wanted_of
 from gateway.mapreduce.model.grouping import Field, Grouping
-from gateway.mapreduce.model.job import JobSource
+from gateway.mapreduce.model.job import ZONE_PARAMETER, JobSource
 from gateway.mapreduce.model.joining import NearestJoin
 from gateway.mapreduce.model.query import SEQUENCE
 from gateway.mapreduce.output.input_rules import check_input
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
 from gateway.mapreduce.output.unknown_names import Series, check_value, listed_names
-from gateway.observations.validation import EVENT_S_MAX
 from underlay.data.meaning import quantities_of_unit
 from underlay.data.rules import (
     AMBIGUOUS_ZONE,
@@ -47,10 +45,7 @@ from underlay.data.tables.ambiguity import Ambiguous, Choice
 from underlay.data.tables.causes import once_per_cause
 from underlay.data.tables.checking.doubtful_codes import about_doubts, unanswered
 from underlay.data.tables.columns.views import Wanted, columns_read
-from underlay.data.tables.detecting.headers import first_rows
 from underlay.data.tables.layout import Layout
-from underlay.data.tables.parsing.rows import time_cell
-from underlay.data.tables.parsing.times import PER_SECOND, moment_of, table_zone
 from underlay.data.tables.survey import sample_blocks, survey
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError, nearest, suggestion
@@ -99,7 +94,7 @@ def diagnose(
     reported = {diagnostic.problem for diagnostic in from_sample}
     return (
         *once_per_cause(from_sample),
-        *_about_times(source, tables),
+        *_about_times(source),
         *_about_estimates(source),
         *(diagnostic for diagnostic in task_diagnostics(result) if diagnostic.problem not in reported),
         *_about_names(source, tables, result, stored, set_prefix),
@@ -185,59 +180,18 @@ def _about_tables(source: JobSource, tables: Sequence[FileSplit]) -> Iterator[Di
         yield from (replace(diagnostic, subjects=(table.name,)) for diagnostic in diagnostics)
 
 
-def _about_times(source: JobSource, tables: Sequence[FileSplit]) -> Iterator[Diagnostic]:
-    """Warn where the user may expect local time.
-
-    A job's bounds and windows are in UTC by default, even if its tables are in local time.
-    """
+def _about_times(source: JobSource) -> Iterator[Diagnostic]:
+    """Report the zone that comes from the input, and windows or bounds that may not be the intended ones."""
     job = load(source)
-    zone = _first_timezone(tables)
-    zones_differ = not job.timezone and table_zone(zone) is not UTC
-    uses_table_zone = job.table.timezone or not zones_differ
     for name, time_s in (("since", job.source.since_s), ("until", job.source.until_s)):
-        if is_added_bound(source, name) and uses_table_zone:
-            continue  # it was checked, and read in the table's zone
-        if time_s in _PLAUSIBLE_YEARS:
+        if time_s in _PLAUSIBLE_YEARS and not is_added_bound(source, name):
             hint = f"For the year, write {time_s:.0f}-01-01."
             yield rules.TIME_BOUND(f"{name} is read as {time_s:.0f} seconds after 1970", hint)
-        elif zones_differ and isinstance(job.operator, Grouping) and 0 <= time_s <= EVENT_S_MAX:
-            local = datetime.fromtimestamp(time_s, table_zone(zone)).isoformat()
-            yield rules.TIME_BOUND(f"{name} is {local} in local time", "A bound without an offset is in UTC.")
-    # Only windows longer than an hour get the warning about UTC.
-    if job.timezone or job.window_s <= 3600:
-        return
-    if zone := local_zone(tables):
-        hint = f"For local time, write .window(..., timezone={zone!r})."
-        if source.name in WINDOWED and takes_parameter(source, "timezone") and not job.table.timezone:
-            hint = f"For local time, use --timezone {zone}, or the zone's name if its clocks change."
-        yield rules.UTC_WINDOWS("the windows follow UTC", hint)
-
-
-def local_zone(tables: Sequence[FileSplit]) -> str:
-    """The zone or offset in which the tables' times are written. Empty for UTC."""
-    zone = _first_timezone(tables) or _offset_in_cells(tables)
-    return "" if table_zone(zone) is UTC else zone
-
-
-def _first_timezone(tables: Sequence[FileSplit]) -> str:
-    for table in tables:
-        if table.layout and table.layout.timezone:
-            return table.layout.timezone
-    return ""
-
-
-def _offset_in_cells(tables: Sequence[FileSplit]) -> str:
-    """The first offset from UTC in the first rows of some files, or an empty string."""
-    for table in _sample_files(tables):
-        layout = table.layout
-        if layout is None or layout.has_payloads or layout.time_format in PER_SECOND:
-            continue
-        for row in first_rows(table.file, layout):
-            with suppress(ValueError, OverflowError):
-                offset = moment_of(time_cell(row, layout), layout.time_format).utcoffset()
-                if offset:
-                    return str(timezone(offset))
-    return ""
+    zone = str(source.parameters.get(ZONE_PARAMETER, ""))
+    if zone and job.window_s > 3600 and not job.timezone:
+        yield rules.UTC_WINDOWS(f"sliding windows follow UTC, and not {zone}")
+    elif zone and not job.table.timezone:
+        yield about_day_zone(zone)
 
 
 def _about_estimates(source: JobSource) -> Iterator[Diagnostic]:

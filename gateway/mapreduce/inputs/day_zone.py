@@ -1,0 +1,56 @@
+"""Chooses the zone of windows and bounds if the user names none: the one zone that all input times have."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+
+from gateway import rules
+from gateway.mapreduce.inputs.splits import AmbiguousFile, FileSplit, as_bad_file
+from underlay.data.tables.ambiguity import Choice, column_argument
+from underlay.data.tables.detecting.time_zones import zones_in
+from underlay.data.tables.layout import Layout
+from underlay.data.tables.opening.per_file import each_file
+from underlay.data.tables.options import TableOptions
+from underlay.data.tables.parsing.zone_column import joins_zones
+from underlay.diagnostics import Diagnostic
+from underlay.wording import abridged_list
+
+_CHOICES_MAX = 4
+
+
+def day_zone(tables: Sequence[FileSplit], differs_from_utc: Callable[[str], bool]) -> str:
+    """The zone of all times in the tables, or an empty string for UTC. Raises BadFile.
+
+    With several zones the user must choose, if one of them would give another result than UTC. Otherwise a
+    growing log would change from local days to UTC days when the clocks change.
+    """
+    layouts = [table.layout for table in tables if table.layout]
+    with as_bad_file():
+        by_file = each_file(zones_in, [table.file for table in tables if table.layout], layouts)
+        zones = sorted({zone for of_file in by_file for zone in of_file})
+    local_zones = [zone for zone in zones if zone != "UTC"]
+    if len(zones) == 1 and local_zones:
+        return local_zones[0]
+    if any(map(differs_from_utc, local_zones)):
+        problem = (
+            f"the times have several zones ({abridged_list(zones, _CHOICES_MAX)}), so it is unclear when a "
+            "day begins; --timezone also takes a name such as Europe/Berlin, whose days follow the clocks"
+        )
+        columns = _columns_with_zones(layouts)
+        choices = [
+            Choice(f"days begin at midnight in {zone}", TableOptions(timezone=zone, columns=columns))
+            for zone in ["UTC", *local_zones[:_CHOICES_MAX]]
+        ]
+        raise AmbiguousFile(problem, choices)
+    return ""
+
+
+def about_day_zone(zone: str) -> Diagnostic:
+    return rules.LOCAL_DAYS(f"hours and days follow {zone}, as the input's times do")
+
+
+def _columns_with_zones(layouts: Sequence[Layout]) -> str:
+    """The option that keeps a column of zones as a part of the time. `--timezone` alone would replace it."""
+    for layout in filter(joins_zones, layouts):
+        return f"t_event={column_argument(layout.names, layout.time)}"
+    return ""
