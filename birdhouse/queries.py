@@ -218,7 +218,7 @@ class QueryResult(Displayed):
         return object, cells
 
     def _view(self) -> View:
-        table = self._outcome.result.head(ROWS_MAX)
+        table = self._outcome.result.preview(ROWS_MAX)
         summary, *notes = job_outputs.summary_lines(self._outcome)
         if self._outcome.columns:
             notes.insert(0, self._outcome.columns)

@@ -80,7 +80,7 @@ def _print_result(outcome: Outcome, form: str, rows_max: int) -> None:
     if form in ("csv", "jsonl"):
         sys.stdout.writelines(job_outputs.texts(result, form))
     else:
-        table = result.head(rows_max)
+        table = result.preview(rows_max)
         if outcome.name != "sql":  # A query must select a device by its stored name.
             table = job_plots.with_labels(table, outcome)
         _print_preview(table, result.row_count, rows_max, "--rows, --format csv, --out FILE")

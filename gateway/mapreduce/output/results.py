@@ -55,6 +55,8 @@ class Result(msgspec.Struct, frozen=True, dict=True):
     findings: Findings | None = None
     """What the executor saw in the input files, if it has looked."""
     facts: Facts = Facts()
+    decimals: tuple[str, ...] = ()
+    """The columns that SQL has computed as DECIMAL. Their digits are exact, so a preview shows them all."""
 
     @classmethod
     def of(
@@ -157,6 +159,13 @@ class Result(msgspec.Struct, frozen=True, dict=True):
         first = next(batches)
         rows = chain.from_iterable(table.rows for table in chain([first], batches))
         return Table(first.columns, tuple(islice(rows, min(count, self.row_count))), first.keys)
+
+    def preview(self, count: int) -> Table:
+        """Like `head`, with the numbers that must not be rounded as text."""
+        table = self.head(count)
+        are_exact = [name in self.decimals for name in table.columns]
+        rows = tuple(tuple(map(_exact_text, row, are_exact)) for row in table.rows)
+        return Table(table.columns, rows, table.keys)
 
     @cached_property
     def _shape(self) -> _Shape:
@@ -376,6 +385,10 @@ def _flat(row: Any, expanded: set[str]) -> dict[str, Any]:
         else:
             flat[name] = value
     return flat
+
+
+def _exact_text(cell: Any, is_exact: bool) -> Any:
+    return repr(cell).removesuffix(".0") if is_exact and isinstance(cell, float) else cell
 
 
 def _plain(cell: Any) -> Any:

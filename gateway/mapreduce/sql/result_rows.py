@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Collection, Iterator, Sequence
+from decimal import Decimal
 from functools import cached_property
 from hashlib import sha256
 from itertools import chain, compress, repeat
@@ -13,6 +14,7 @@ from typing import Any
 
 import duckdb
 import msgspec
+from duckdb.sqltypes import DuckDBPyType
 from msgspec.structs import asdict, replace
 
 from gateway.mapreduce.data import keys
@@ -35,8 +37,10 @@ _RESULT_TYPES = {
     "boolean": "BOOLEAN",
 }
 """By DuckDB's type id. Other types become text."""
-_WIDE_INTEGERS = ("hugeint", "uhugeint")
-"""A column with a number beyond 64 bits becomes text, which keeps all its digits."""
+_WIDE_NUMBERS = ("hugeint", "uhugeint", "decimal")
+"""Such a column becomes text if its type in the result would lose a digit of some number."""
+_DOUBLE_DIGITS = 15
+"""A double keeps any number with so few digits."""
 
 Batch = list[tuple[Any, ...]]
 """Consecutive rows."""
@@ -57,8 +61,9 @@ def with_rows(
     path = folder / "result.parquet"
     rows = write_rows(connection, relation.project(", ".join(casts)).sql_query(), path)
     row_count = len(rows)
-    types = dict(zip(names, _result_types(rows, type_ids), strict=True))
-    result = replace(loaded, key_names=(), parts=(), timezone=timezone, column_types=types)
+    types = dict(zip(names, _result_types(rows, relation.types), strict=True))
+    decimals = tuple(name for name, type_id in zip(names, type_ids, strict=True) if type_id == "decimal")
+    result = replace(loaded, key_names=(), parts=(), timezone=timezone, column_types=types, decimals=decimals)
     try:
         cells = _cells(rows, types.values(), timezone)
         # Nested values are not written in batches, because their columns and types depend on all rows.
@@ -127,16 +132,23 @@ class LargeResult(Result, frozen=True, kw_only=True, dict=True):
 
 
 def _type_in_file(type_id: str) -> str:
-    if type_id in _WIDE_INTEGERS:  # Parquet would round them
+    if type_id in _WIDE_NUMBERS:  # Parquet would round them
         return "VARCHAR"
     return _RESULT_TYPES.get(type_id, "VARCHAR")
 
 
-def _result_types(rows: duckdb.DuckDBPyRelation, type_ids: Sequence[str]) -> list[str]:
-    types = [_RESULT_TYPES.get(type_id, "VARCHAR") for type_id in type_ids]
-    wide = [at for at, type_id in enumerate(type_ids) if type_id in _WIDE_INTEGERS]
-    if wide:
-        checks = (f"count(try_cast(c{at} AS {types[at]})) < count(c{at})" for at in wide)
+def _result_types(rows: duckdb.DuckDBPyRelation, query_types: Sequence[DuckDBPyType]) -> list[str]:
+    types = [_RESULT_TYPES.get(query_type.id, "VARCHAR") for query_type in query_types]
+    wide = [at for at, query_type in enumerate(query_types) if query_type.id in _WIDE_NUMBERS]
+    checks = []
+    for at in wide:
+        query_type = str(query_types[at])
+        if query_type.endswith(",0)"):  # a decimal without a fraction
+            types[at] = "BIGINT"
+        restored = f"try_cast(try_cast(c{at} AS {types[at]})::VARCHAR AS {query_type})"
+        may_differ = f"strlen(c{at}) > {_DOUBLE_DIGITS}"
+        checks.append(f"bool_or(if({may_differ}, {restored} IS DISTINCT FROM c{at}::{query_type}, false))")
+    if checks:
         (too_large,) = rows.aggregate(", ".join(checks)).fetchall()
         for at in compress(wide, too_large):
             types[at] = "VARCHAR"
@@ -170,8 +182,20 @@ def _dicts(batch: Batch, types: dict[str, str]) -> list[dict[str, Any]]:
     for name, sql_type in types.items():
         if sql_type == "JSON":
             for row in rows:
-                row[name] = json.loads(row[name] or "null")
+                row[name] = json.loads(
+                    row[name] or "null", parse_int=_exact_integer, parse_float=_exact_float
+                )
     return rows
+
+
+def _exact_integer(text: str) -> int | str:
+    number = int(text)
+    return number if -(1 << 63) <= number < 1 << 64 else text
+
+
+def _exact_float(text: str) -> float | str:
+    number = float(text)
+    return number if len(text) <= _DOUBLE_DIGITS or Decimal(repr(number)) == Decimal(text) else text
 
 
 def _packed(batch: Batch, types: dict[str, str]) -> bytes:
