@@ -2,31 +2,18 @@
 
 from __future__ import annotations
 
-import re
 from math import atan2, cos, degrees, hypot, radians, sin, tau
 from typing import Any, NamedTuple
 
 from gateway.mapreduce.aggregates.aggregate import Aggregate, Number, decode, encode, number
 from gateway.mapreduce.aggregates.compass import compass_degrees
 from gateway.mapreduce.aggregates.moments import Mean, Moments
-from gateway.mapreduce.data import keys
 
 _DIGITS = 9
 """Sines and cosines are rounded, so further digits are noise that could turn 0 into 359.999..."""
 _MEAN = Mean()
 _Components = tuple[Moments, Moments, Moments]
 """East, north, and the values of `MeanOfRadians`."""
-_MAY_BE_DIRECTION = re.compile(rb"wind|gust|wave|wd|vind|tuulen|wiatru|vi?ent")
-
-
-def may_name_direction(key: bytes) -> bool:
-    """A quick test of a packed key, with one answer for all windows of a series."""
-    if not _MAY_BE_DIRECTION.search(key.lower()):  # a pattern that ignores case is several times slower
-        return False
-    # The bytes of a window's time can spell a name too.
-    parts = keys.unpack(key)
-    assert isinstance(parts, tuple)
-    return any(_MAY_BE_DIRECTION.search(part.encode().lower()) for part in parts if isinstance(part, str))
 
 
 class MeanDirection(Aggregate[_Components, Number | str, "float | None"]):

@@ -22,11 +22,10 @@ import numpy as np
 from numpy.typing import NDArray
 
 from gateway.mapreduce.aggregates import Count, Max, Mean, Min, MinMax, Sum, Variance
-from gateway.mapreduce.aggregates.direction import may_name_direction
 from gateway.mapreduce.aggregates.exact import Exact
 from gateway.mapreduce.aggregates.moments import Moments
 from gateway.mapreduce.data.sorted_runs import Pair
-from gateway.mapreduce.model.grouping import SPREAD, Column, Grouping
+from gateway.mapreduce.model.grouping import Column, Grouping
 from gateway.mapreduce.model.operators import Operator, pack_row
 
 DIGIT_BITS = 32
@@ -129,14 +128,7 @@ class States:
         names = [column.name for column in self.grouping.columns]
         results = zip(*map(self._results, self.grouping.columns), strict=True)
         # A fast `dict(zip(names, result))` for each key.
-        rows: Iterable[dict[str, Any]] = map(dict, map(zip, repeat(names), results))
-        if self.grouping.skips_directions and any(map(may_name_direction, self.keys)):
-            extremes = next(each for each in self.grouping.stateful if isinstance(each.aggregate, MinMax))
-            spreads = map(MinMax().finish, self.of_column(extremes))
-            rows = (
-                row | {SPREAD: spread} if may_name_direction(key) else row
-                for key, row, spread in zip(self.keys, rows, spreads, strict=True)
-            )
+        rows = map(dict, map(zip, repeat(names), results))
         return list(zip(self.keys.tolist(), map(pack_row, rows), strict=True))
 
     def of_column(self, column: Column) -> Iterable[Any]:

@@ -1,8 +1,8 @@
 """Recognizes directions by their name or unit, because the mean of 340° and 20° is not 180°.
 
 A ready-made job that selects a direction by name gets `MeanDirection` (see `query.series`). One that reads
-many kinds has summed them alike by the time it knows their names, so it can only leave a mean empty.
-Percentiles are plain numbers, with a warning.
+many kinds has summed them alike by the time it knows their names, so it leaves such a mean empty.
+Percentiles are plain numbers, with a warning. The values themselves never make a series a direction.
 """
 
 from __future__ import annotations
@@ -10,28 +10,29 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
-from math import pi
+from functools import lru_cache
 from shlex import quote
-from typing import Any
 from unicodedata import normalize
 
 from gateway import rules
 from gateway.mapreduce.aggregates import Mean, TimeWeightedMean
-from gateway.mapreduce.aggregates.direction import MeanOfRadians, may_name_direction
+from gateway.mapreduce.aggregates.direction import MeanOfRadians
 from gateway.mapreduce.data import keys
 from gateway.mapreduce.data.sorted_runs import Pair
 from gateway.mapreduce.inputs.units import UnitReport
-from gateway.mapreduce.model.grouping import SPREAD, Grouping
+from gateway.mapreduce.model.grouping import Grouping
 from gateway.mapreduce.model.job import Job, JobSource
 from gateway.mapreduce.model.operators import pack_value, unpack_value
 from underlay.diagnostics import Diagnostic
 
 _DIRECTION = re.compile(
-    r"(.*(wind|gust|wave) ?(from )?(dir|direction|bearing|deg|richtung|richting)|wdir|wd|mwd"
+    r"(.*(wind|gust|wave) ?(from )?(dir|direction|bearing|deg|richtung|richting)|wdir"
     r"|vind ?(retning|riktning)|tuulen ?suunta|kierunek wiatru"
     r"|dir(ection|eccion|ezione|ec?cao)? ?(du |del? |do )?(vent|viento|vento))"
     r"( (avg|mean|deg|degt|degrees|rad|radians?|\d+ ?m?))*"
 )
+_MAY_BE_DIRECTION = re.compile(rb"wind|gust|wave|wdir|vind|tuulen|wiatru|vi?ent")
+"""A quick test of a packed key in lower case."""
 _PLAIN = "a plain mean or percentile of directions is wrong if they cross north"
 _DEGREES = {"°", "deg", "degt", "degree", "degrees"}
 _UNNAMED_KINDS = ("value", "state", "sensor")
@@ -49,10 +50,11 @@ def for_radians(job: Job) -> Job:
     return replace(job, operator=Grouping(grouping.key_parts, columns, grouping.where, grouping.windows))
 
 
+@lru_cache(maxsize=1024)
 def is_direction(name: str) -> bool:
     """Whether a kind or heading names a compass direction.
 
-    >>> [is_direction(name) for name in ("Wind Direction (°)", "WDIR", "wind_dir_std", "wind_speed")]
+    >>> [is_direction(name) for name in ("Wind Direction (°)", "WDIR", "wind_dir_std", "WD")]
     [True, True, False, False]
     """
     unaccented = re.sub("[\u0300-\u036f]", "", normalize("NFD", name.lower()))
@@ -67,37 +69,25 @@ def names_radians(text: str) -> bool:
 def noting_directions(
     source: JobSource, job: Job, rows: Iterable[Pair], warnings: dict[str, int]
 ) -> Iterator[Pair]:
-    """Pass on a job's rows, without plain means of directions that may cross north. Adds to `warnings`."""
+    """Pass on a job's rows, without plain means of several directions. Adds to `warnings`."""
     if not _has_plain_statistics(job):
         yield from rows
         return
     heading = str(source.parameters.get("value", ""))
-    chosen_column = f"value={heading}" if is_direction(heading) else ""
+    chosen_column = "--set " + quote(f"value={heading}") if is_direction(heading) else ""
     assert isinstance(job.operator, Grouping)
     columns = job.operator.columns
     means = [column.name for column in columns if isinstance(column.aggregate, Mean | TimeWeightedMean)]
     problem = f"{_PLAIN}, so such means are left empty" if means else _PLAIN
     for key, row in rows:
-        if not (chosen_column or may_name_direction(key)):
-            yield key, row
-            continue
         choice = chosen_column or _choice_of_direction(key)
-        cells = unpack_value(row)
-        spread = cells.pop(SPREAD, None) or {}
         if choice:
-            if _may_cross_north(cells, spread, pi if names_radians(choice) else 180):
-                cells |= dict.fromkeys(means)
-            warnings[f"{problem}; use `job run resample --set how=mean_direction --set {quote(choice)}`"] = 1
-        yield key, pack_value(cells)
-
-
-def _may_cross_north(row: dict[str, Any], spread: dict[str, Any], half_circle: float) -> bool:
-    """False if a row's readings are known to lie within half a circle that excludes north."""
-    if row.get("n") == 1 and "coverage" not in row:
-        return False
-    if spread.get("min") is None or spread.get("max") is None:
-        return True
-    return bool(spread["max"] - spread["min"] >= half_circle)
+            warnings[f"{problem}; use `job run resample {choice}`"] = 1
+            cells = unpack_value(row)
+            is_single_reading = cells.get("n") == 1 and "coverage" not in cells
+            if not is_single_reading:
+                row = pack_value(cells | dict.fromkeys(means))
+        yield key, row
 
 
 def about_degrees(job: Job, units: UnitReport | None) -> Iterator[Diagnostic]:
@@ -122,12 +112,14 @@ def _has_plain_statistics(job: Job) -> bool:
 
 
 def _choice_of_direction(key: bytes) -> str:
-    """The parameter that selects a key's series if that is a direction, or else an empty string."""
+    """The flags that give the circular mean of a key's series. Empty if that is no direction."""
+    if not _MAY_BE_DIRECTION.search(key.lower()):  # a pattern that ignores case is several times slower
+        return ""
     parts = keys.unpack(key)
     assert isinstance(parts, tuple)
     *others, kind = (part for part in parts if isinstance(part, str))
     if is_direction(kind):
-        return f"kind={kind}"
+        return "--set " + quote(f"kind={kind}")
     if kind in _UNNAMED_KINDS and others and is_direction(others[-1]):
-        return f"device={others[-1]}"
+        return "--set how=mean_direction --set " + quote(f"device={others[-1]}")
     return ""

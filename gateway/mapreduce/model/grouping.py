@@ -14,12 +14,12 @@ from typing import Any
 
 import msgspec
 
-from gateway.mapreduce.aggregates import Aggregate, Last, Mean, MinMax, is_built_in, takes_numbers
-from gateway.mapreduce.aggregates.direction import MeanOfRadians, has_radians, may_name_direction
+from gateway.mapreduce.aggregates import Aggregate, Last, is_built_in, takes_numbers
+from gateway.mapreduce.aggregates.direction import MeanOfRadians, has_radians
 from gateway.mapreduce.aggregates.ordered import OrderedAggregate, SortedPoints
 from gateway.mapreduce.aggregates.quantile_sketch import QuantileSketch
 from gateway.mapreduce.aggregates.shared_gaps import SharedGaps
-from gateway.mapreduce.aggregates.time_weighted import TimeWeighted, carrier_of, extremes_of
+from gateway.mapreduce.aggregates.time_weighted import TimeWeighted, carrier_of
 from gateway.mapreduce.aggregates.windows import Windows
 from gateway.mapreduce.data import keys
 from gateway.mapreduce.data.arrival_order import ordered_s
@@ -47,7 +47,6 @@ STATES_BYTES_MAX = 16 << 20
 IN_RADIANS = "\0radians"
 """A cell with the names of the columns whose mean is in radians. `Filling` removes it."""
 SPREAD = "\0spread"
-"""A cell with the `min` and `max` of the readings behind a possible direction. `directions` removes it."""
 LAST_READINGS = "\0last"
 """A cell that `Filling` takes out of a row: the window's last reading, by the name of the column."""
 
@@ -82,6 +81,8 @@ class Column:
     """Whether this is a ready-made job's mean that is circular only because of the selected name."""
     marks_radians: bool = False
     """Whether such a mean is interpolated, so that `Filling` must know its unit."""
+    in_radians: bool = False
+    """Whether the selected name says that all directions are in radians."""
 
     @property
     def takes_kinds(self) -> bool:
@@ -127,7 +128,7 @@ class Column:
 
     def _marked_angle(self, record: Any) -> tuple[Any, bool] | None:
         value = self.value(record)
-        return None if value is None else (value, record.in_radians)
+        return None if value is None else (value, self.in_radians or record.in_radians)
 
     def _timed_value(self, record: Any) -> tuple[float, Any] | None:
         value = self.value(record)
@@ -145,15 +146,6 @@ def key_getter(parts: Sequence[Callable[[Any], Any]]) -> Callable[[Any], tuple[K
 def _state_owner(column: Column, columns: Sequence[Column]) -> Column:
     """The first of `columns` whose state `column` can use, possibly itself."""
     return next(candidate for candidate in columns if candidate.shares_state(column))
-
-
-def _spread_column(columns: Sequence[Column]) -> Column | None:
-    """The extremes that show whether a plain mean of directions is right, if the result lacks them."""
-    if not any(isinstance(column.aggregate, MinMax) for column in columns):
-        for column in columns:
-            if column.skips_directions and type(column.aggregate) is Mean:
-                return Column(SPREAD, MinMax(), column.value)
-    return None
 
 
 class Grouping:
@@ -186,11 +178,6 @@ class Grouping:
             if column.carries_last:
                 self._last_indexes[column.name] = len(self.stateful)
                 self.stateful.append(Column(column.name, Last(), column.value, takes_times=True))
-        self.skips_directions = any(column.skips_directions for column in columns)
-        self.spread = _spread_column(columns)
-        """If there is one, it is the last of `stateful`."""
-        if self.spread:
-            self.stateful.append(self.spread)
         self.time_weighted = {
             column.name: column.aggregate for column in columns if isinstance(column.aggregate, TimeWeighted)
         }
@@ -229,21 +216,11 @@ class Grouping:
                 row[column.name] = column.aggregate.finish(states[at])
             if column.marks_radians and has_radians(states[at]):
                 row.setdefault(IN_RADIANS, []).append(column.name)
-        if self.skips_directions and may_name_direction(key):
-            row[SPREAD] = self._extremes(states)
         if self._last_indexes:
             row[LAST_READINGS] = {name: Last().finish(states[at]) for name, at in self._last_indexes.items()}
         if self.time_weighted:  # `Filling` replaces the summaries, and then checks the row's size
             return (_encode(with_doubles(row)),)
         return (pack_row(row),)
-
-    def _extremes(self, states: list[Any]) -> Any:
-        for column, state in zip(self.stateful, states, strict=True):
-            if isinstance(column.aggregate, MinMax):
-                return MinMax().finish(state)
-            if isinstance(column.aggregate, TimeWeighted):
-                return extremes_of(state)
-        return None
 
     def is_open(self, key: bytes, watermark_s: float) -> bool:
         """Whether the key's window still waits for late records, and so has no row.

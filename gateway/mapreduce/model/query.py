@@ -37,6 +37,7 @@ from gateway.mapreduce.aggregates import (
     TimeWeightedMean,
     Variance,
 )
+from gateway.mapreduce.aggregates.direction import MeanOfRadians
 from gateway.mapreduce.aggregates.shared_gaps import SharedGaps
 from gateway.mapreduce.aggregates.time_weighted import TimeWeighted
 from gateway.mapreduce.aggregates.windows import Windows
@@ -301,14 +302,15 @@ class Observations:
         if name in dict(self._keys) or name == "window":
             raise TypeError(f"the column name {name!r} is reserved for the key; choose another")
         quantity = self._quantity or ""
-        if type(definition) is Mean and is_direction(quantity) and not names_radians(quantity):
+        if type(definition) is Mean and is_direction(quantity):
             return Column(
                 name,
-                MeanDirection(),
+                MeanOfRadians() if names_radians(quantity) else MeanDirection(),
                 value,
                 carries_last=self._fill == "last",
                 assumes_degrees=True,
                 marks_radians=self._fill == "linear",
+                in_radians=names_radians(quantity),
             )
         skips_directions = self._quantity is not None and isinstance(
             definition, Mean | TimeWeightedMean | Quantile

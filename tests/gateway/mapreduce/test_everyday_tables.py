@@ -6,7 +6,6 @@ import pytest
 
 from gateway.mapreduce.api import job_runs
 from gateway.mapreduce.compute import input_size
-from gateway.mapreduce.data import keys
 from gateway.mapreduce.model.job import with_table
 from underlay.data.tables.ambiguity import Ambiguous
 from underlay.data.tables.detecting.styles import grouped
@@ -111,51 +110,23 @@ def test_a_time_without_a_zone_among_utc_times_is_utc(files):
 
 @pytest.mark.parametrize("columnar", [False, True])
 @pytest.mark.parametrize(
-    ("fill", "means"), [("empty", [210, None, None]), ("previous", [210, 220, None]), ("0", [210, 0, None])]
-)
-def test_a_plain_mean_of_directions_stays_where_it_is_right(files, monkeypatch, columnar, fill, means):
-    if columnar:
-        monkeypatch.setattr(input_size, "COLUMNAR_BYTES_MIN", 0)
-    degrees = {"00:00": 200, "00:30": 220, "02:00": 350, "02:30": 10}
-    rows = ";".join(f"2025-05-01T{clock}Z,{value},{value}" for clock, value in degrees.items())
-    outcome = run("resample", files(f"time,wind_direction,wind_speed;{rows}"), fill=fill)
-    assert outcome.result.table().columns == ("device", "kind", "window", "n", "value")
-    assert column(outcome, "value") == [*means, *means[:2], 180]
-    assert "left empty" in warnings(outcome)["suspect-series"].message
-
-
-@pytest.mark.parametrize("columnar", [False, True])
-@pytest.mark.parametrize(
-    ("job", "parameters", "means"),
+    ("parameters", "directions", "speeds"),
     [
-        ("resample", {"fill": "linear"}, [210, 230, 250, None, 10, 30]),
-        ("hourly", {"fill": "linear", "kind": "*"}, [210, 230, 250, None, 10, 30]),
-        ("resample", {"how": "time_weighted_mean"}, [210, 220, 250, 260, None, 15]),
-        ("resample", {"how": "time_weighted_mean", "since": "2025-05-01T04:00Z"}, [None, 15]),
+        ({}, [None, None, None, 90], [210, None, 180, 90]),
+        ({"fill": "linear"}, [None, None, None, 90], [210, 195, 180, 90]),
+        ({"how": "time_weighted_mean"}, [None] * 4, [210, 220, 180, None]),
     ],
 )
-def test_readings_of_other_windows_count_for_a_direction(
-    files, monkeypatch, columnar, job, parameters, means
+def test_a_plain_mean_of_several_directions_is_empty(
+    files, monkeypatch, columnar, parameters, directions, speeds
 ):
     if columnar:
         monkeypatch.setattr(input_size, "COLUMNAR_BYTES_MIN", 0)
-    degrees = {"00:00": 200, "00:30": 220, "02:00": 240, "02:30": 260, "04:30": 10, "05:15": 30, "05:20": 30}
-    rows = ";".join(f"2025-05-01T{clock}Z,{value}" for clock, value in degrees.items())
-    outcome = run(job, files(f"time,wind_direction;{rows}"), **parameters)
-    assert column(outcome, "mean" if job == "hourly" else "value") == means
-
-
-@pytest.mark.parametrize("kind", ["temperature", "wind_direction"])
-@pytest.mark.parametrize(
-    "parameters", [{"fill": "linear"}, {"fill": "previous"}, {"how": "time_weighted_mean"}]
-)
-def test_a_window_whose_bytes_spell_a_direction_is_filled_like_any_other(files, kind, parameters):
-    hours = range(379_000, 380_000, 3)  # in 2013
-    assert any(b"wd" in keys.pack((hour * 3600,)).lower() for hour in hours)
-    rows = ";".join(f"{hour * 3600},20" for hour in hours)
-    outcome = run("resample", files(f"time,{kind};{rows}"), **parameters)
-    assert set(outcome.result.table().columns) <= {"device", "kind", "window", "n", "value", "coverage"}
-    assert set(column(outcome, "value")[:-1]) == {20}
+    degrees = {"00:00": 200, "00:30": 220, "02:00": 350, "02:30": 10, "03:00": 90}
+    rows = ";".join(f"2025-05-01T{clock}Z,{value},{value}" for clock, value in degrees.items())
+    outcome = run("resample", files(f"time,wind_direction,wind_speed;{rows}"), **parameters)
+    assert column(outcome, "value") == [*directions, *speeds]
+    assert "left empty" in warnings(outcome)["suspect-series"].message
 
 
 @pytest.mark.parametrize(("zone", "names_option"), [("", True), ("Z", False)])

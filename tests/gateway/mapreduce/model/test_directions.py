@@ -48,6 +48,7 @@ def test_radians_have_no_mean_direction(tmp_path, heading, name, parameters, pro
         ("wind_direction", "percentiles", {"kind": "wind_direction"}, 1),
         ("DD (°)", "hourly", {"kind": "dd"}, 1),
         ("DD (°)", "hourly", {"value": "DD"}, 1),
+        ("WD (°)", "hourly", {"value": "WD"}, 1),
         ("dir_radiation", "hourly", {"kind": "dir_radiation"}, 0),
     ],
 )
@@ -60,12 +61,24 @@ def test_only_a_name_or_a_unit_causes_a_warning(tmp_path, heading, name, paramet
     assert [warning.code for warning in task_diagnostics(result)] == ["suspect-series"] * warnings
 
 
+@pytest.mark.parametrize("heading", ["WD", "MWD"])
+@pytest.mark.parametrize("choice", ["value", "kind", "all"])
+def test_an_abbreviation_with_other_meanings_is_no_direction(tmp_path, heading, choice):
+    path = tmp_path / "depths.csv"
+    rows = "".join(f"2025-05-01T10:0{n}Z,{depth}\n" for n, depth in enumerate([20, 150, 280]))
+    path.write_text(f"time,{heading}\n{rows}")
+    parameters = {"value": {"value": heading}, "kind": {"kind": heading.lower()}, "all": {}}[choice]
+    result = run_local(ready_made("resample", parameters), [path])
+    assert [row["value"] for _, row in result.rows()] == [150]
+    assert not list(task_diagnostics(result))
+
+
 @pytest.mark.parametrize(
     ("heading", "kind", "angles", "mean"),
     [
         ("Wind Direction (rad)", "wind_direction", (6.1, 0.3), pytest.approx(3.2 - pi)),
         ("Wind Direction (rad)", "wind_direction", (5, 6), 5.5),
-        ("wind_dir_rad", "wind_dir_rad", (6.1, 0.3), None),
+        ("wind_dir_rad", "wind_dir_rad", (6.1, 0.3), pytest.approx(3.2 - pi)),
         ("wind_dir_rad", "wind_dir_rad", (5, 6), 5.5),
     ],
 )
