@@ -32,7 +32,7 @@ from underlay.data.meaning import is_one_of
 from underlay.data.rules import CONFLICTS, NON_NUMERIC
 from underlay.data.tables.ambiguity import Choice
 from underlay.data.tables.checking.file_devices import about_file_devices
-from underlay.data.tables.checking.series_rules import AS_EVENTS, as_device, names_nothing
+from underlay.data.tables.checking.series_rules import AS_EVENTS, as_device, measured_columns, names_nothing
 from underlay.data.tables.columns.devices import may_name_devices
 from underlay.data.tables.columns.stated_columns import has_columns
 from underlay.data.tables.columns.time_columns import has_timestamps
@@ -241,8 +241,9 @@ def differing_columns(one: Place, other: Place) -> list[str]:
     measured = [field for field in layout.fields if field.name == value_name or names_nothing(field.name)]
     places = (*layout.time, layout.sequence, layout.t_gen, layout.payload, *(field.at for field in measured))
     ignored = {layout.names[at] for at in places if at >= 0} | set(filter(names_nothing, layout.names))
-    # A device recurs as time passes. A column whose cells all differ, such as a row number, names none.
     rows = first_rows(other.split.file, layout)
+    ignored.update(layout.names[at] for at in measured_columns(layout, rows))
+    # A device recurs as time passes. A column whose cells all differ, such as a row number, names none.
     has_many_instants = len({time_cell(row, layout) for row in rows}) >= _INSTANTS_MIN
     for at, name in enumerate(layout.names):
         cells = [row[at] for row in rows]

@@ -149,7 +149,8 @@ def test_source_keeps_times_of_day_as_text_unless_their_format_is_stated():
 @every_reader
 def test_a_defect_of_all_files_is_one_warning_with_a_count(reader):
     for day in range(11, 15):
-        rows = [f"2025-05-{day}T0{hour}:00Z,{day}.5,60" for hour in range(3)] + [f"2025-05-{day}T04:00Z,1"]
+        rows = [f"2025-05-{day}T0{hour}:00Z,{day}.5,60" for hour in range(3)]
+        rows += [f'2025-05-{day}T04:00Z,1,"60', f"2025-05-{day}T05:00Z,1,60", f'2025-05-{day}T06:00Z,1,60"']
         write({f"card{day}.csv": "\n".join(["time,temperature,humidity", *rows, ""])})
     output = read(reader).output
     assert output.count("warning[malformed-row]") == 1

@@ -3,7 +3,6 @@
 import json
 import shlex
 from pathlib import Path
-from random import Random
 
 import pytest
 
@@ -287,27 +286,6 @@ def test_a_first_row_that_may_be_either_is_a_question(first_row):
 
 
 # -- columns that the job does not read
-
-
-def test_a_mostly_idle_logger_has_no_mixed_series():
-    rng = Random(1)
-    rows = []
-    for n in range(300):
-        minutes = "".join(rng.choices("+-", k=10)) if rng.random() < 0.25 else "-" * 10
-        peak = rng.randrange(150, 240) if "+" in minutes else 0
-        rows.append(f"{START_S + 600 * n},{minutes},{10 * minutes.count('+')},{peak}\n")
-    write("cage.csv", "time,minutes,activity,peak\n" + "".join(rows))
-    assert job("hourly", {"kind": "activity"})[1] == ()
-
-
-@pytest.mark.parametrize(("kind", "expected"), [("e", ["mixed-series"]), ("a", ["mixed-series"]), ("b", [])])
-def test_a_label_concerns_only_the_columns_that_it_moves(kind, expected):
-    rows = []
-    for n in range(40):
-        jumping, steady = 20 * (n % 2) + n / 10, n / 10
-        rows.append(f"{START_S + 60 * n},{'xy'[n % 2]},{jumping},{steady},{steady},{steady},{jumping}\n")
-    write("wall.csv", "time,side,a,b,c,d,e\n" + "".join(rows))
-    assert codes(job("hourly", {"kind": kind})[1]) == expected
 
 
 @pytest.mark.parametrize(("value", "expected"), [("value", []), ("ver", ["ambiguous-number"])])

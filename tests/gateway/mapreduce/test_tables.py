@@ -189,17 +189,6 @@ def test_a_cell_that_fails_a_job_is_named_with_its_remedy(tmp_path):
         outcome_of(tmp_path, str(tmp_path / "job.py"), "time,value\n1717322400,3\n1717322401,err\n")
 
 
-def test_sensors_that_share_an_id_are_named_although_the_id_separates_others(tmp_path):
-    sensors = (("Acurite", 1, 20), ("Nexus", 1, 2), ("LaCrosse", 9, 10))
-    rows = (
-        f"{1717322400 + 60 * n + k},{model},{id_},{value + n % 3 / 10}\n"
-        for n in range(30)
-        for k, (model, id_, value) in enumerate(sensors)
-    )
-    outcome = outcome_of(tmp_path, "hourly", "time,model,id,temperature\n" + "".join(rows))
-    assert "--columns 'device=id+model'" in text_of(outcome, "mixed-series")
-
-
 def test_a_row_that_lost_its_century_is_left_out(tmp_path):
     text = "time,temperature\n2024-06-01 10:00,20\n24-06-01 10:01,21\n2024-06-01 10:02,22\n"
     result = outcome_of(tmp_path, "hourly", text).result
@@ -465,15 +454,6 @@ def test_a_stored_sentinel_is_reported(tmp_path):
     )
     outcome = job_runs.run(ready_made("hourly"), "local", [tmp_path / "t.jsonl"])
     assert "has the value -127" in " ".join(outcome.result.facts.suspect_series)
-
-
-@pytest.mark.parametrize(("shift_s", "warns"), [(7, True), (120, False), (600, False)])
-def test_files_whose_readings_take_turns_are_reported(tmp_path, shift_s, warns):
-    paths = [tmp_path / "a.csv", tmp_path / "b.csv"]
-    for path, start_s in zip(paths, (1717322400, 1717322400 + shift_s), strict=True):
-        path.write_text("device,time,temperature\n" + "".join(f"p,{start_s + 60 * n},1\n" for n in range(5)))
-    outcome = job_runs.run(ready_made("hourly"), "local", paths)
-    assert ("interleaved" in text_of(outcome, "mixed-series")) == warns
 
 
 @pytest.mark.parametrize("key", ["device", "kind"])

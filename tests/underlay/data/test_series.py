@@ -186,23 +186,16 @@ def layout_from(tmp_path, text):
     return layouts_of(written(tmp_path, {"a.csv": text}), TableOptions())[0]
 
 
-def notes(tmp_path, text, code="mixed-series"):
+def notes(tmp_path, text, code):
     return text_of(layout_from(tmp_path, text), code)
 
 
 @pytest.mark.parametrize("labels", [(111, 222), ("north", "south")])
-def test_series_that_alternate_without_sharing_an_instant_are_noticed(tmp_path, labels):
+def test_an_identifier_separates_series_that_share_no_instant(labels):
     rows = [(T + 60 * n + side, labels[side], 10 * side + n / 4) for n in range(6) for side in (0, 1)]
-    assert "--columns 'device=quelle'" in notes(tmp_path, csv("time,quelle,temperature", rows))
     assert len({row[0] for row in read(csv("time,feed_id,temperature", rows))}) == 2
     smooth = [(time, label, (time - T) / 60) for time, label, _ in rows]
     assert len({row[0] for row in read(csv("time,itemid,temperature", smooth))}) == 2
-    assert "jump" not in notes(tmp_path, csv("time,quelle,temperature", smooth))
-
-
-def test_labels_that_follow_each_other_name_no_series(tmp_path):
-    rows = [(T + 60 * n, f"stage{n // 10}", 100 * (n // 10) + n % 10) for n in range(60)]
-    assert "jump" not in notes(tmp_path, csv("time,phase,temperature", rows))
 
 
 @pytest.mark.parametrize(

@@ -261,12 +261,12 @@ def _without_added_columns(path: Path, layout: Layout) -> Layout:
 
 
 def _neutral_kind(layout: Layout) -> str:
-    """The heading under which a platform exports any quantity: `state`, or InfluxDB's `value`."""
+    """A heading that may stand for any quantity: `state`, InfluxDB's `value`, or a column's number."""
     if not layout.value:
         return ""
     heading = heading_key(layout.names[layout.value.at])
     is_influx_value = heading == "value" and bool(layout.series_tags)
-    if heading == "state" or is_influx_value:
+    if heading == "state" or is_influx_value or heading == str(layout.value.at + 1):
         return heading
     return ""
 

@@ -56,6 +56,12 @@ def layouts_for(
     layouts = []
     try:
         meanings = _meanings(paths, options, needs_time=wanted.time)
+    except NoTimeColumn:
+        # A table without a header needs the number of its column of values, which the job may have given.
+        numbered = [name for name in wanted.numbers if name.isdecimal()]
+        if not numbered or options.columns or options.schema:
+            raise
+        return layouts_for(paths, replace(options, columns=f"value={numbered[0]}"), kind, missed, wanted)
     except AmbiguousNumber:
         signs = _decimal_signs_read(paths, options, kind, wanted)
         if len(signs) > 1 or not wanted.is_complete:

@@ -205,14 +205,13 @@ def test_brackets_hold_the_unit_unless_they_hold_a_phase_after_a_unit(heading, k
 @pytest.mark.parametrize(
     ("heading", "cells", "sums"),
     [
-        ("Contador", ["000001234567890"] * 2, [3]),
+        ("Account", ["000001234567890"] * 2, [3]),
+        ("Contador", ["000001234567890"] * 2, [2469135780, 3]),
         ("Contador", ["000001234567890", "000001234567891"], [2469135781, 3]),
-        ("Contador", ["012345678"] * 2, [24691356, 3]),
-        ("Contador (Wh)", ["000001234567890"] * 2, [2469135780, 3]),
     ],
-    ids=["serial number", "rising", "short", "with a unit"],
+    ids=["account", "constant", "rising"],
 )
-def test_a_serial_number_is_no_reading(heading, cells, sums):
+def test_padded_digits_are_readings_unless_the_heading_names_an_identifier(heading, cells, sums):
     text = f"{heading},time,load\n{cells[0]},2025-06-01T12:00Z,1\n{cells[1]},2025-06-01T13:00Z,2\n"
     assert on_every_route(ready_made("resample", DAILY_SUM), text, "value") == sums
 

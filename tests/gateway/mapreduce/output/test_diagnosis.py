@@ -22,9 +22,7 @@ def hourly(path, header, rows, **parameters):
 
 
 @pytest.mark.parametrize("parameter", ["value", "kind"])
-@pytest.mark.parametrize(
-    ("column", "codes"), [("wind", ["error-code"]), ("light", ["mixed-series"]), ("co2", [])]
-)
+@pytest.mark.parametrize(("column", "codes"), [("wind", ["error-code"]), ("co2", [])])
 def test_a_job_reports_only_on_the_column_that_it_reads(path, parameter, column, codes):
     rows = [f"{T + n},{n or -999},{n % 2 * 400 + n},{500 + n},{n % 2}" for n in range(30)]
     outcome = hourly(path, "time,wind,light,co2,occupancy", rows, **{parameter: column})
@@ -51,10 +49,3 @@ def test_a_field_that_the_store_lacks_gives_one_warning_with_a_remedy(path):
     outcome = hourly(path, "time,temperature,depth", [f"{T},1,"], value="depth")
     (diagnostic,) = diagnose(outcome.source, (), outcome.result)
     assert "--set kind=" in diagnostic.hint
-
-
-@pytest.mark.parametrize(("column", "warnings"), [("light", 1), ("noise", 1), ("co2", 0)])
-def test_only_the_columns_that_jump_seem_mixed(path, column, warnings):
-    rows = [f"{T + n},{n % 2 * 400 + n},{n % 2 * 900 + n},{500 + n},{n % 2}" for n in range(30)]
-    outcome = hourly(path, "time,light,noise,co2,occupancy", rows, value=column)
-    assert [entry.code for entry in outcome.diagnostics].count("mixed-series") == warnings

@@ -2,7 +2,7 @@
 
 1. Files of one name in several folders are different devices.
 2. So are files that mostly disagree at the instants they share. Overlapping exports of one source agree.
-3. Files whose readings interleave form one series, with a warning, unless they only share a place.
+3. So are files that only share the name of a place, and whose readings interleave.
 
 Rules 2 and 3 depend on the readings. That is harmless for one job, but stored names last, so an import asks.
 
@@ -21,7 +21,6 @@ from pathlib import Path
 import numpy as np
 from msgspec.structs import replace
 
-from underlay.data import rules
 from underlay.data.tables.checking.profile import Coded, Profile
 from underlay.data.tables.checking.series_tags import check_tags
 from underlay.data.tables.checking.sheet_devices import with_sheet_devices
@@ -90,13 +89,8 @@ def _apart_by_readings(paths: Sequence[Path], layouts: list[Layout], options: Ta
     else:
         pairs, interleaved = _compared(absolute_paths, samples)
         interleaved = [pair for pair in interleaved if absolute_paths[pair[0]] != absolute_paths[pair[1]]]
-    pairs += [(earlier, n) for earlier, n, _ in interleaved if may_be_shared(layouts[n])]
+    pairs += [(earlier, n) for earlier, n in interleaved if may_be_shared(layouts[n])]
     if not pairs:
-        if interleaved:
-            earlier, n, device = interleaved[0]
-            problem = f"its readings of {device!r} are interleaved with those of {paths[earlier]}"
-            hint = "They form one series. If the files hold different devices, run the job on each."
-            layouts[n] = layouts[n].noting(rules.MIXED_SERIES(problem, hint))
         return layouts
     if options.device:
         one, other = (paths[n] for n in pairs[0])
@@ -189,8 +183,8 @@ def _points(layout: Layout, text_blocks: Iterable[Block]) -> Iterator[_Point]:
 
 def _compared(
     paths: Sequence[Path], samples: dict[int, list[_Point]]
-) -> tuple[list[tuple[int, int]], list[tuple[int, int, str]]]:
-    """The pairs of files that meet rule 2, and those that meet rule 3, with the device."""
+) -> tuple[list[tuple[int, int]], list[tuple[int, int]]]:
+    """The pairs of files that meet rule 2, and those whose readings interleave."""
     # These hold the index of the first file with each instant or series, and that file's values or times.
     first_values: dict[tuple[str, str, float], tuple[int, list[object]]] = {}
     first_times: dict[tuple[str, str], tuple[int, set[float]]] = {}
@@ -214,5 +208,5 @@ def _compared(
             # Rule 3: more of this file's times fall between the other file's than coincide with them.
             between_count = sum(start_s < time_s < end_s for time_s in file_times_s - other_times_s)
             if between_count > len(file_times_s & other_times_s):
-                interleaved.append((other, n, device))
+                interleaved.append((other, n))
     return [pair for pair, vote in votes.items() if vote > 0], interleaved

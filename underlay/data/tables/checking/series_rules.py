@@ -5,8 +5,6 @@ leave a question, and `job_names` answers a clear one.
 
 1. If a column with the name of an identifier varies within a series, it may name devices.
 2. So may the columns that separate two values of a series at one instant.
-3. If values jump back and forth with a column, it may name series. A valve's state
-   can do the same to a flow, so this is only a warning.
 
 `keys` are columns that would be added to the device's name. A *conflict* is an instant at which a series has
 two different values.
@@ -15,42 +13,35 @@ two different values.
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from itertools import chain, combinations, islice, pairwise
 from pathlib import Path
-from statistics import fmean
 
 import numpy as np
 from msgspec.structs import replace
 from numpy.typing import NDArray
 
 from underlay.data import rules
-from underlay.data.meaning import QUANTITIES, is_one_of
+from underlay.data.meaning import QUANTITIES, TIME_NAMES, is_one_of
 from underlay.data.tables.ambiguity import Choice, Question, column_argument
 from underlay.data.tables.checking.profile import Coded, Hashes, hashed, shared_instants, surplus
-from underlay.data.tables.columns.devices import may_be_a_code, may_name_devices, with_device_columns
-from underlay.data.tables.columns.headings import ROW_COUNTER, heading_of, listed, platform_of
+from underlay.data.tables.columns.devices import may_be_a_code, may_name_devices
+from underlay.data.tables.columns.headings import ROW_COUNTER, heading_key, heading_of, listed, platform_of
 from underlay.data.tables.columns.roles import is_standard
 from underlay.data.tables.columns.time_columns import has_timestamps
 from underlay.data.tables.columns.time_parts import column_with_digits
 from underlay.data.tables.detecting.distinct import distinct_rows
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import TableOptions
-from underlay.data.tables.parsing.cells import QUANTITY, is_marker, number_of
+from underlay.data.tables.parsing.cells import QUANTITY, is_marker
 from underlay.data.tables.parsing.rows import time_cell
 from underlay.data.tables.parsing.times import time_parser
-from underlay.diagnostics import Diagnostic
 
 Rows = Sequence[list[str]]
 _AFFIXES = re.compile(r"(?i)^(mean|avg|min|max)_|_(dbm?|pct|m?v|k?wh?|hpa|ppm|lux)$")
 """What may surround the name of a quantity, as in `mean_rssi` and `snr_db`."""
-_STATE = re.compile(r"(?i)(\b|_)(state|status|running)$")
-_STATE_CELL = re.compile(r"(?i)\d*|true|false|on|off")
-"""Matches the cells of a device's state, which is expected to affect its values.
-
-A `state` column with other cells may name a place.
-"""
 AS_EVENTS = Choice("the rows are events, which may share an instant", TableOptions(shape="events"))
 _SENDERS = "src source from sender"
 _RECEIVERS = "dst dest destination target to receiver"
@@ -66,14 +57,6 @@ _COUNTER_MIN = 20
 Fewer consecutive numbers may be sensors that report in turn.
 """
 _COMBINATIONS_MAX = 200_000
-# Rule 3 examines this many rows and columns of values, and needs this many steps from one row to the next.
-_ORDERED_ROWS_MAX = 400
-_VALUES_MAX = 4
-_STEPS_MIN = 4
-_VARYING_SHARE_MIN = 1 / 8
-"""Rule 3 needs this share of the steps to lie in series whose values change."""
-_SMOOTHER = 3
-"""Rule 3 applies if splitting a series makes the steps between its values this many times smaller."""
 
 
 def check_series(files: Sequence[tuple[Path, Layout]], rows: Rows, *, whole: bool, stated: bool) -> Layout:
@@ -98,28 +81,14 @@ def check_series(files: Sequence[tuple[Path, Layout]], rows: Rows, *, whole: boo
         question = _about_conflicts(sample, keys, stated=stated)
     if keys and not question:
         question = _about_identifiers(sample, keys)
-    if not question:
-        return _with_warning(layout, sample, rows, stated=stated)
-    if question.is_clear:  # its answer may leave series mixed
-        answered = with_device_columns(layout, sorted(question.likely))
-        layout = layout.noting(*islice(_alternating(answered, rows), 1))
-    return replace(layout, questions=(*layout.questions, question))
-
-
-def _with_warning(layout: Layout, sample: _Sample, rows: Rows, *, stated: bool) -> Layout:
-    """Add one warning about all columns, or else one for each column (its `key`) that seems mixed."""
-    by_key: dict[str, Diagnostic] = {}
-    for warning in _alternating(layout, rows):
-        by_key.setdefault(warning.key, warning)
-    if stated and "" not in by_key:
-        unused = _varying_identifiers(sample)[:1]
-        if unused:
-            hint = f"To separate them, use --columns '{device_option(layout, unused)}'."
-            by_key[""] = rules.MIXED_SERIES(
-                f"a device has several values of {layout.names[unused[0]]!r}", hint
-            )
-    warnings = [by_key[""]] if "" in by_key else by_key.values()
-    return layout.noting(*warnings)
+    if question:
+        return replace(layout, questions=(*layout.questions, question))
+    unused = _varying_identifiers(sample)[:1] if stated else []
+    if unused:
+        problem = f"a device has several values of {layout.names[unused[0]]!r}"
+        hint = f"To separate them, use --columns '{device_option(layout, unused)}'."
+        return layout.noting(rules.MIXED_SERIES(problem, hint))
+    return layout
 
 
 def device_option(layout: Layout, keys: Sequence[int]) -> str:
@@ -136,6 +105,21 @@ def names_nothing(heading: str) -> bool:
     kind, _ = heading_of(heading)
     quantity = _AFFIXES.sub("", kind)
     return bool(ROW_COUNTER.fullmatch(heading)) or is_one_of(quantity, QUANTITIES)
+
+
+def measured_columns(layout: Layout, rows: Rows) -> list[int]:
+    """The columns of numbers that cannot name devices, although they differ between the rows of an instant.
+
+    Quantities name devices only as the depths of a probe do: one instant has enough rows for all of them.
+    """
+    sample = _Sample(layout, rows)
+    numeric = [at for at in sample.free if not sample.has_text(at) and not sample.is_identifier(at)]
+    # A further column of times, such as the fraction of a second, explains why rows share an instant.
+    times = [at for at in numeric if is_one_of(heading_key(layout.names[at]), TIME_NAMES)]
+    if any(sample.varies(at, layout.time) for at in times):
+        return numeric
+    rows_per_instant = max(Counter(sample.hashes(*layout.time).tolist()).values(), default=0)
+    return [at for at in numeric if sample.has_quantities(at) and sample.distinct(at) > rows_per_instant]
 
 
 class _Sample:
@@ -203,16 +187,6 @@ class _Sample:
         is_filled: NDArray[np.bool_] = np.array([bool(cell.strip()) for cell in cells])[codes]
         return is_filled
 
-    def successive(self, *keys: int) -> list[tuple[int, list[str], list[str]]]:
-        """Each pair of consecutive rows within a series, as (hash of the series, earlier row, later row)."""
-        by_series: dict[int, list[list[str]]] = {}
-        for series, row in zip(self.hashes(*self.known, *keys).tolist(), self.rows, strict=True):
-            by_series.setdefault(series, []).append(row)
-        pairs = []
-        for series in sorted(by_series):
-            pairs += [(series, before, after) for before, after in pairwise(by_series[series])]
-        return pairs
-
     def is_identifier(self, at: int) -> bool:
         if not may_name_devices(self.layout, at):
             return False
@@ -229,6 +203,11 @@ class _Sample:
     def has_fractions(self, at: int) -> bool:
         pattern = re.compile(re.escape(self.layout.decimal) + r"0*[1-9]")
         return any(map(pattern.search, self.column(at).values))
+
+    def has_quantities(self, at: int) -> bool:
+        """Whether a column has a unit, a fraction or a negative number, unlike one of numeric names."""
+        has_negatives = any(re.match(r" *-\d", cell) for cell in self.column(at).values)
+        return bool(self.layout.columns[at].unit) or has_negatives or self.has_fractions(at)
 
     def is_label(self, at: int) -> bool:
         """Whether a column can name series: its cells vary and recur, unlike those of a row counter."""
@@ -335,6 +314,8 @@ def _about_conflicts(sample: _Sample, keys: list[int], *, stated: bool) -> Quest
         return None
     clashing = _Sample(layout, rows)
     are_conflicts_common = 2 * clashing.rows_with_values() >= sample.rows_with_values()
+    measured = measured_columns(layout, sample.rows)
+    free = [at for at in free if at not in measured]
     labels = list(islice(filter(sample.is_label, free), _CANDIDATES_MAX))
     names = [at for at in labels if sample.is_identifier(at) or sample.has_text(at)]
     # Keep a numeric column only if its values recur often, as a probe's depth does. A measurement recurs only
@@ -379,71 +360,6 @@ def _resolving(
         if resolving:
             return resolving
     return []
-
-
-def _alternating(layout: Layout, rows: Rows) -> Iterator[Diagnostic]:
-    """Warn of columns whose labels make the values of a series jump (rule 3)."""
-    unordered = _Sample(layout, rows[: 10 * _ORDERED_ROWS_MAX])
-    values = [field.at for field in layout.fields if field.numeric and field.at in unordered.values]
-    if not unordered.free or not values:
-        return
-    rows = [row for _, row in sorted(_timed(layout, unordered.rows))[:_ORDERED_ROWS_MAX]]
-    sample = _Sample(layout, rows)
-    without_fractions = (at for at in sample.free if not _has_fractions(rows, at, layout.decimal))
-    for at in islice(filter(sample.is_label, without_fractions), _CANDIDATES_MAX):
-        if _STATE.search(layout.names[at]) and all(map(_STATE_CELL.fullmatch, sample.column(at).values)):
-            continue
-        change_count = sum(before[at] != after[at] for _, before, after in sample.successive())
-        if at in values and change_count < _STEPS_MIN:
-            continue  # a state that lasts, such as occupancy
-        new_labels = sample.distinct(*sample.known, at) - sample.distinct(*sample.known)
-        if change_count - new_labels <= new_labels / 2:
-            continue  # its labels hardly ever return, like those of months
-        others = [other for other in values if other != at]
-        jumping = [other for other in others[:_VALUES_MAX] if _smooths(sample, at, other)]
-        # A label that moves all examined columns concerns every job. Otherwise it concerns only the jobs
-        # that read a column which it moves, as occupancy moves the light.
-        moves_all = len(jumping) == len(others[:_VALUES_MAX]) > 1
-        if jumping and not moves_all and at not in values:
-            jumping += [other for other in others[_VALUES_MAX:] if _smooths(sample, at, other)]
-        column = layout.names[at]
-        hint = f"If it identifies devices, use --columns '{device_option(layout, [at])}'."
-        for other in jumping:
-            problem = f"the values of {layout.names[other]!r} jump back and forth with the column {column!r}"
-            yield rules.MIXED_SERIES(problem, hint, key="" if moves_all else layout.names[other])
-
-
-def _has_fractions(rows: Rows, at: int, decimal: str) -> bool:
-    cells = (row[at] for row in rows)
-    return any(decimal in cell and cell[-1].isdigit() for cell in cells)
-
-
-def _smooths(sample: _Sample, at: int, value: int) -> bool:
-    """Whether the steps between successive values shrink when a column divides the series."""
-    numbers: dict[str, float] = {}
-    for cell in sample.column(value).values:
-        with suppress(ValueError):
-            number = number_of(cell, sample.layout.decimal)
-            if abs(number) < 1e100:
-                numbers[cell] = number
-    numeric = _Sample(sample.layout, [row for row in sample.rows if row[value] in numbers])
-
-    def steps_by_series(*keys: int) -> list[list[float]]:
-        by_series: dict[int, list[float]] = {}
-        for series, before, after in numeric.successive(*keys):
-            by_series.setdefault(series, []).append(abs(numbers[after[value]] - numbers[before[value]]))
-        return list(by_series.values())
-
-    mixed_steps = list(chain.from_iterable(steps_by_series()))
-    divided = steps_by_series(at)
-    if sum(map(len, divided)) < max(_STEPS_MIN, len(mixed_steps) / 2):
-        return False
-    # A constant series is no evidence. When nothing happens, a logger writes the same row again and again,
-    # and any of its columns sets those rows apart.
-    varying_steps = list(chain.from_iterable(filter(any, divided)))
-    if len(varying_steps) < _VARYING_SHARE_MIN * len(mixed_steps):
-        return False
-    return _SMOOTHER * fmean(varying_steps) < fmean(mixed_steps)
 
 
 def _timed(layout: Layout, rows: Rows) -> Iterator[tuple[float, list[str]]]:

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
 from underlay.data.meaning import QUANTITIES
-from underlay.data.tables.columns.headings import kind_and_unit, listed
+from underlay.data.tables.columns.headings import listed
 from underlay.data.tables.columns.unit_symbols import is_unit
 from underlay.data.tables.parsing.cells import LONG_DIGITS, MISSING_WORDS, QUANTITY, number_of, quantities
 from underlay.errors import InputError
@@ -33,9 +33,6 @@ _HEX = re.compile(r"(?=.*\d)[0-9A-Fa-f]+")
 _CODE = re.compile(r"(?=.*\d)(?=.*[A-Za-z])[0-9A-Za-z]+")
 _ERROR_CODE = re.compile(r"(?i)(e|err|error)\d+")
 _PADDED = re.compile(r"0\d+")
-_SERIAL_NUMBER = re.compile(r"(?=\d{12})0+[1-9]\d{7,}")
-"""Meters pad their counts too, but to fewer digits."""
-_ROWS_PER_SERIAL_NUMBER = 10
 _LIST = re.compile(r"\d+([,. ] ?\d+)+")
 _TRIPLES = re.compile(r"\d{3}(,\d{3}){2,}")
 _WITH_ATTACHED_UNIT = re.compile(r"[-+]?\d+(?:\.\d+)?(?P<unit>[^\W\d][^\s\d]{0,7})")
@@ -73,7 +70,7 @@ def type_of(heading: str, cells: Iterable[str]) -> ColumnType:
         # A label keeps the unit too, for a job that computes with it.
         is_measured = not _MEASURED_WORDS.isdisjoint(_words(heading)[-1:])
         return ColumnType(numeric=is_measured, unit=unit, has_numbers=is_measured, text=not is_measured)
-    if _are_names(heading, distinct) or _are_serial_numbers(heading, distinct, len(values)):
+    if _are_names(heading, distinct):
         return ColumnType(numeric=False, unit="", has_numbers=False, text=True, identifies=True)
     numeric, unit = quantities(values)
     word_count = sum(not QUANTITY.fullmatch(cell) for cell in distinct)
@@ -148,15 +145,6 @@ def _are_names(heading: str, cells: Sequence[str]) -> bool:
     if list_count > len(cells) / 4:
         return True
     return _mix_letters_and_digits(cells) or _are_hex_codes(heading, cells)
-
-
-def _are_serial_numbers(heading: str, distinct: Sequence[str], row_count: int) -> bool:
-    """Whether a column repeats long padded numbers, under a heading without a quantity or a unit."""
-    is_repeated = 0 < len(distinct) <= max(1, row_count // _ROWS_PER_SERIAL_NUMBER)
-    if not is_repeated or not all(map(_SERIAL_NUMBER.fullmatch, distinct)):
-        return False
-    _, unit = kind_and_unit(heading)
-    return not unit and _NUMBER_WORDS.isdisjoint(_words(heading))
 
 
 def _mix_letters_and_digits(cells: Sequence[str]) -> bool:

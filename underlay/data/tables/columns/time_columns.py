@@ -72,8 +72,12 @@ def time_columns(
     best = by_spelling("t_event", names, [at for at in free if at not in clocks])
     if dates and best >= 0 and names[best] != "t_event" and time_format not in (*PER_SECOND, "excel"):
         for at in dates:
+            parts_of_time = [at, *clocks[:1]] if _lacks_time_of_day(cells[at]) else [at]
             is_complete = bool(clocks) or not _lacks_time_of_day(cells[at])
-            is_rival = is_complete and _may_time_rows(names[at], cells[at])
+            # The date of a short recording is constant, and so are the first seconds of a fast one.
+            is_rival = is_complete and any(
+                _may_time_rows(names[at], _filled_cells(sample[part])) for part in parts_of_time
+            )
             if is_rival and (_may_be_durations(cells[best]) or _is_counter(sample[best], sample[at])):
                 best = at
                 break

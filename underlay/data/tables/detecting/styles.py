@@ -40,9 +40,6 @@ _FEW_FILES = 16
 """Among this many files, only those of one block get a style. Examining the others is affordable."""
 _STYLED_BYTES_MAX = 4 << 20
 """Examining a larger file takes less time than reading its rows."""
-_LAST_ROWS = 20
-"""A file's last cell may be truncated if it is shorter than all others in this many final rows."""
-_DECIMALS = re.compile(r"[.,]\d")
 
 
 class Style(NamedTuple):
@@ -193,7 +190,6 @@ def _text_style(data: bytes, separator: str) -> Style | None:
         if not any(map(has_data, _split_rows(line, separator))):
             unit_lines.append(line)
             data = rest
-    has_line_end = data.endswith(b"\n")
     data = data.strip(b"\r\n")
     if not data:
         return Style(frozenset(), tuple(unit_lines))
@@ -206,23 +202,15 @@ def _text_style(data: bytes, separator: str) -> Style | None:
         width, row_signs = _punctuation(skeleton, separator)
         widths.add(width)
         signs |= row_signs
-    last_lines = data.rsplit(b"\n", _LAST_ROWS)[-_LAST_ROWS:]
+    _, _, last_line = data.rpartition(b"\n")
     first_line, _, _ = data.partition(b"\n")
     first = next(_split_rows(first_line, separator), [])
-    last = next(_split_rows(last_lines[-1], separator), [])
+    last = next(_split_rows(last_line, separator), [])
     widths |= {len(first), len(last)}
     if len(widths) > 1 or not first:
         return None
-    rows_above = (row for line in last_lines[:-1] for row in _split_rows(line, separator))
-    if not has_line_end and all(_may_be_cut(last[-1], row[-1]) for row in rows_above):
-        return None
     dates = _date_styles(data, separator, first, last)
     return Style(frozenset(signs), forms=(*unit_lines, *dates, *map(_form_of, first + last)))
-
-
-def _may_be_cut(cell: str, cell_above: str) -> bool:
-    lacks_decimals = _DECIMALS.search(cell_above) is not None and not _DECIMALS.search(cell)
-    return len(cell) < len(cell_above) or lacks_decimals
 
 
 def _date_styles(data: bytes, separator: str, first: list[str], last: list[str]) -> Iterator[Hashable]:

@@ -65,7 +65,10 @@ _DOTTED_CLOCK = re.compile(r"(?<=\d )(\d\d?)\.(\d\d)(?:\.(\d\d))?$")
 _FILLER = re.compile(
     r"\b(?:(?:mon|tue|wed|thu|fri|sat|sun)[a-z]*|at|of)\b|(?<=\d)(?:st|nd|rd|th)\b|[年月日년월일]"
 )
-NUMERIC_DATE = re.compile(r"(?<![\d:./-])(\d\d?)([./-]) ?(\d\d?)\2 ?\d\d(?:\d\d)?(?!\d)")
+NUMERIC_DATE = re.compile(
+    r"(?<![\d:./-])(?:^(?=\d\d? \d\d? \d{4})|(?!\d\d? ))(\d\d?)([./ -]) ?(\d\d?)\2 ?\d\d(?:\d\d)?(?!\d)"
+)
+"""A date whose order of day and month is open. With blanks, it must begin the cell and have a full year."""
 _COMPACT = re.compile(r"((?:1[6-8](?=\d{6}$)|19|20)\d\d[01]\d[0-3]\d)(\d\d|\d{4}|\d{6})?")
 """Before 1900, a date followed by an hour would look like a Unix time of today."""
 _DATE_AND_HOUR = re.compile(
