@@ -46,8 +46,8 @@ class Period(NamedTuple):
     """The length of the whole window."""
     ends_data: bool
     """Whether the value of its last record holds no further."""
-    skipped_s: float = 0.0
-    """How much of the window lies before `start_s`."""
+    spreads_steps: bool = False
+    """Whether a counter rises evenly between its readings."""
 
     def share(self, covered: int) -> float:
         """The share of the whole window that is covered. The argument is a `fixed` number of seconds."""
@@ -60,7 +60,7 @@ class Period(NamedTuple):
 class Incident(NamedTuple):
     """Something in a series that the job reports."""
 
-    what: Literal["partial", "reset", "ignored", "fall", "outage"]
+    what: Literal["partial", "reset", "ignored", "fall"]
     time_s: float
     detail: str
 

@@ -62,7 +62,10 @@ def job(
         methods[how] = TimeOn(per="1h", on=on)
     if fill == "previous" and how != "sum":
         fill = "last"  # the previous reading, not the previous window's mean
-    if how in TIME_WEIGHTED and fill not in ("empty", "last"):
+    if how == "increase":
+        if fill not in ("empty", "last", "linear"):
+            raise ValueError(f"with how=increase, use fill=linear to spread each step, or remove fill={fill}")
+    elif how in TIME_WEIGHTED and fill not in ("empty", "last"):
         raise ValueError(f"with how={how}, each value holds until the next one; remove fill={fill}")
     if how in TIME_WEIGHTED and by and "device" not in map(str.strip, by.split(",")):
         by += ",device"  # a value holds until the next one of the same device

@@ -98,7 +98,7 @@ class Filling:
     @property
     def needed_until_s(self) -> float:
         """The time from which readings do not affect the time-weighted columns."""
-        # Later readings tell a counter's reset from a dip, and close windows that wait for late records.
+        # Later readings end a counter's step or show a stray count, and close windows that wait for records.
         if self.reads_counters or self.windows.lateness_s is not None:
             return inf
         return self.until_s + self.windows.lag_s
@@ -189,7 +189,7 @@ class Filling:
                     end_s=min(end_s, self.until_s) + lag_s,
                     window_s=end_s - start,
                     ends_data=not continues and self.until_s == inf and not self.windows.interval_s,
-                    skipped_s=max(0, self.since_s - start),
+                    spreads_steps=self.method == "linear",
                 )
             results = {name: carrier.advance(period, row[name]) for name, carrier in carriers.items()}
             if start == EARLIER:

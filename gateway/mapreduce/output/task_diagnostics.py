@@ -19,11 +19,11 @@ from underlay.wording import abridged_list, counted
 _INCIDENTS = {
     "partial": (rules.PARTLY_COVERED, "window", "the readings do not fully cover {}"),
     "reset": (rules.COUNTER_RESTART, "fall", "counted {} of a counter as a restart from 0"),
-    "ignored": (rules.COUNTER_STEPS, "low value", "ignored {} of a counter"),
+    "ignored": (rules.COUNTER_STEPS, "reading", "left out {} of a counter as out of order"),
     "fall": (rules.COUNTER_STEPS, "fall", "subtracted {} of a counter"),
     "outage": (rules.PARTLY_COVERED, "rise", "spread {} of a counter evenly over windows without readings"),
 }
-"""The rule, the counted noun and the message for each `Incident.what`."""
+"""The rule, the counted noun and the message for each `Incident.what`. Only stored job logs have `outage`."""
 
 
 def task_diagnostics(result: Result) -> Iterator[Diagnostic]:

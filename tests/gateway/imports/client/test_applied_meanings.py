@@ -153,20 +153,17 @@ WHOLE_DAYS = "".join(hourly(1, 48))
 @pytest.mark.parametrize(
     ("settings", "text", "values"),
     [
-        (DAILY_SUM, WHOLE_DAYS, [25, 49]),
-        (DAILY_INTEGRAL, WHOLE_DAYS, [25, 49]),
-        (DAILY_SUM, "".join(hourly(1, 48)[:1] + hourly(1, 48)[:0:-1]), [25, 49]),
-        (DAILY_SUM | {"interval_start": "1h"}, WHOLE_DAYS, [23, 48, 3]),
-        ({"how": "mean", "window": "1d"}, WHOLE_DAYS, [1, 2, 3]),
-        (DAILY_SUM, "".join(hourly(0, 48)), [24, 48, 3]),
-        (DAILY_SUM, "".join(hourly(1, 47)), [23, 48]),
-        (DAILY_SUM, "".join(hourly(2, 48)), [22, 48, 3]),
+        (DAILY_SUM, WHOLE_DAYS, [23, 48, 3]),
+        (DAILY_INTEGRAL, WHOLE_DAYS, [23, 48, None]),
+        (DAILY_SUM | {"interval_end": "1h"}, WHOLE_DAYS, [25, 49]),
         (DAILY_SUM, TOA5, [3, 4]),
+        (DAILY_INTEGRAL, TOA5, [0.75, 1]),
+        ({"how": "mean", "window": "1d"}, TOA5, [1, 3]),
         (DAILY_SUM, TOA5.replace("Tot", "Smp"), [1, 6]),
     ],
-    ids=["sum", "integral", "backwards", "stated", "mean", "from midnight", "to 23", "from 2", "Tot", "Smp"],
+    ids=["sum to midnight", "integral to midnight", "stated", "Tot", "Tot integral", "Tot mean", "Smp"],
 )
-def test_sums_and_integrals_follow_the_intervals_that_a_table_implies(settings, text, values):
+def test_times_end_intervals_only_if_the_format_or_an_option_says_so(settings, text, values):
     source = ready_made("resample", settings)
     assert on_every_route(source, text, "value") == values
 

@@ -2,7 +2,7 @@
 
 from fractions import Fraction
 from itertools import pairwise
-from math import ceil, inf
+from math import inf
 from random import Random
 
 import pytest
@@ -58,60 +58,43 @@ def resampled(folder, changes, **parameters):
             [(0, 100), (23, 105), (25, 107), (26, 1), (27, 3)], {"how": "increase"}, [5, 5], id="a reset"
         ),
         pytest.param([(0, 1000.1), (1, 1000), (2, 1000.3)], {"how": "increase"}, [0.2], id="jitter"),
-        pytest.param(
-            [(0, 100), (1, 101), (25, 102), (73, 150), (97, 151)],
-            {"how": "increase"},
-            [1, 24, 24, 1, 1],
-            id="an outage",
-        ),
-        pytest.param([(0, 100), (1, 101), (49, 102)], {"how": "increase"}, [1, 0, 1], id="an idle meter"),
         *(
             pytest.param(changes, {"how": "increase"}, expected, id=name)
             for name, changes, expected in [
+                ("a step counts where it ends", [(0, 100), (1, 101), (49, 160)], [1, 0, 59]),
+                ("a reboot", [(0, 100), (1, 105), (2, 0), (3, 106)], [6]),
+                ("one low count", [(0, 100), (22, 105), (23, 7), (25, 106)], [5, 1]),
+                ("one high count", [(12, 4240), (36, 9250), (60, 4260)], [0, 0, 20]),
+                ("one high count of an idle meter", [(0, 7), (1, 7), (2, 99), (3, 7), (4, 7)], [0]),
+                ("two low counts are a restart", [(0, 900), (1, 902), (2, 0), (3, 0), (4, 905)], [907]),
+                ("a first count of 0", [(0, 0), (25, 9000), (49, 9004)], [0, 9000, 4]),
+                ("a cloudburst", [(0, 4.8), (1, 5), (2, 0), (3, 0.2), (4, 5)], [5.2]),
+                ("many dropouts", [(n / 400, 0 if n % 2 else 900) for n in range(4001)], [0]),
                 (
-                    "an outage comes first",
-                    [(0, 100), (49, 149), (73, 173), (74, 174)],
-                    [24, 24, 1, 25],
+                    "the yield of each day, with a tiny last step",
+                    [(6, 0), (18, 19.99), (19, 20), (30, 0), (31, 0.4), (42, 17), (43, 21), (54, 0)],
+                    [20, 21, 0],
                 ),
-                ("a slow outage", [(0, 100), (1, 110), (49, 134), (73, 144)], [21.5, 12, 0.5, 10]),
-                ("sparse readings", [(0, 100), (48, 110), (96, 120)], [5, 5, 5, 5, None]),
-                (
-                    "a gas meter with two equal readings by hand",
-                    [(0, 100), (48, 112), (120, 124), (192, 133), (240, 149)],
-                    [6, 6, 4, 4, 4, 3, 3, 3, 8, 8, None],
-                ),
-                ("a water meter reports changes", [(0, 9), (1, 17), (2, 19), (60, 25)], [10, 0, 6]),
-                ("an idle meter comes first", [(0, 100), (49, 101), (50, 102)], [0, 0, 2]),
-                ("rare tips", [(0, 5), (49, 5.2), (130, 5.4)], [0, 0, 0.2, 0, 0, 0.2]),
-                ("uneven changes", [(0, 1), (1, 2), (2, 5), (3, 6), (49, 9)], [5, 0, 3]),
             ]
         ),
-        pytest.param([(0, 100), (1, 105), (2, 0), (3, 106)], {"how": "increase"}, [6], id="a reboot"),
-        pytest.param([(0, 100), (22, 105), (23, 7), (25, 106)], {"how": "increase"}, [5, 1], id="a dip"),
-        pytest.param(
-            [(0, 9000), (1, 9005), (2, 0), (3, 2), (4, 4), (5, 9010)],
-            {"how": "increase"},
-            [10],
-            id="a long dip",
-        ),
-        pytest.param(
-            [(0, 4.8), (1, 5), (2, 0), (3, 0.2), (4, 5)], {"how": "increase"}, [5.2], id="a cloudburst"
-        ),
-        pytest.param([(0, 0), (25, 9000), (49, 9004)], {"how": "increase"}, [None, 0, 4], id="leading zeros"),
-        pytest.param(
-            [(n / 400, 0 if n % 2 else 900) for n in range(4001)],
-            {"how": "increase"},
-            [0],
-            id="many dropouts",
-        ),
-        pytest.param(
-            [(0, 900), (1, 902), (23, 0), (24, 0), (49, 0), (50, 905)],
-            {"how": "increase"},
-            [2, 0, 3],
-            id="a meter reads 0 across windows",
-        ),
-        pytest.param(
-            [(0, 0), (23, 0.2), (24, 0), (25, 0.2)], {"how": "increase"}, [0.2, 0.2], id="one tip on each day"
+        *(
+            pytest.param(changes, {"how": "increase", "fill": "linear"} | bounds, expected, id=name)
+            for name, changes, bounds, expected in [
+                (
+                    "spread steps",
+                    [(0, 100), (1, 110), (49, 134), (73, 144)],
+                    {},
+                    [21.5, 12, 121 / 12, 5 / 12],
+                ),
+                ("spread from the last equal count", [(0, 9), (6, 9), (12, 9), (36, 19)], {}, [5, 5]),
+                ("spread past a stray count", [(12, 4240), (36, 9250), (60, 4260)], {}, [5, 10, 5]),
+                (
+                    "spread beyond both bounds",
+                    [(0, 100), (96, 140)],
+                    {"since": "2025-01-11T12:00", "until": "2025-01-13"},
+                    [5, 10],
+                ),
+            ]
         ),
         pytest.param(
             [(0, 1), (24, 3), (48, 7), (72, 20)],
@@ -144,12 +127,6 @@ def resampled(folder, changes, **parameters):
             {"how": "increase"},
             [0.2, 4.6],
             id="nearly the same rain",
-        ),
-        pytest.param(
-            [(0, 900), (1, 901), (25, 0), (26, 900), (49, 903)],
-            {"how": "increase"},
-            [1, 0, 2],
-            id="jitter after a reboot",
         ),
         pytest.param(
             [(0, "idle"), (6, "Heating"), (8, "unknown"), (9, "cooling"), (10, "on"), (11, "idle")],
@@ -195,9 +172,9 @@ def test_known_answers(tmp_path, monkeypatch, changes, parameters, expected, by_
 @pytest.mark.parametrize(
     ("counts", "message"),
     [
-        ([41.2, 48.3, 41.4], "restart from 0: a power at 2025-01-10T02:00:00Z (from 48.3 to 41.4)"),
-        ([900, 901, 0, 902], "ignored 1 low value of a counter: a power at 2025-01-10T02:00:00Z (0)"),
-        ([0, 900, 901], "ignored 1 low value of a counter: a power at 2025-01-10T00:00:00Z (0)"),
+        ([41.2, 48.3, 3.4], "restart from 0: a power at 2025-01-10T02:00:00Z (from 48.3 to 3.4)"),
+        ([900, 901, 0, 902], "out of order: a power at 2025-01-10T02:00:00Z (0 between 901 and 902)"),
+        ([900, 9010, 902], "out of order: a power at 2025-01-10T01:00:00Z (9010 between 900 and 902)"),
         ([99, 98, 97, 96, 95], "T03:00:00Z (from 97 to 96), ..."),
     ],
 )
@@ -208,41 +185,19 @@ def test_a_counter_reports_what_is_no_plain_rise(tmp_path, counts, message):
     assert warning.message.endswith(message)
 
 
-@pytest.mark.parametrize(
-    ("count", "silent_days"),
-    [
-        (230, [(40, 0)] * 3),
-        (140, [(10, 0)] * 3),
-        (120, [(0, 0), (0, 0), (10, 1 / 3)]),
-        (110, [(0, 0), (0, 0), (0, 1)]),
-    ],
-)
-def test_a_counter_does_not_cover_days_without_readings(tmp_path, count, silent_days):
-    counts = {0: 100, 1: 110, 4: count, 5: count + 10}
+@pytest.mark.parametrize(("fill", "silent_days"), [("empty", [0, 0, 120]), ("linear", [40, 40, 40])])
+def test_a_counter_does_not_cover_days_in_which_no_step_ends(tmp_path, fill, silent_days):
+    counts = {0: 100, 1: 110, 4: 230, 5: 240}
     path = written(tmp_path, [("a", MIDNIGHT_S + day * 24 * HOUR_S, counts[day]) for day in counts])
-    result = run_local(ready_made("resample", {"how": "increase", "window": "1d"}), [path])
-    assert [(row["value"], row["coverage"]) for _, row in result.rows()] == [
-        (10, 1),
-        *silent_days,
-        (10, 1),
-        (None, 0),
-    ]
-    assert ("outage" in result.facts.incidents) == (count > 120)
+    result = run_local(ready_made("resample", {"how": "increase", "window": "1d", "fill": fill}), [path])
+    assert [row["value"] for _, row in result.rows()] == [10, *silent_days, 10, None]
+    assert [row["coverage"] for _, row in result.rows()] == [1, 0, 0, 1, 1, 0]
+    assert [found.code for found in task_diagnostics(result)] == ["partly-covered"]
 
 
-@pytest.mark.parametrize("since", [{}, {"since": "2025-01-12"}])
-def test_an_outage_is_spread_and_not_covered(tmp_path, since):
-    quarters = [*range(4 * 42 + 1), *range(4 * 90, 4 * 120 + 1)]
-    path = written(tmp_path, [("a", MIDNIGHT_S + 900 * quarter, 5000 + quarter) for quarter in quarters])
-    parameters = {"how": "increase", "window": "1d", "until": "2025-01-15"} | since
-    result = run_local(ready_made("resample", parameters), [path])
-    expected = [(96, coverage) for coverage in (1, 0.75, 0, 0.25, 1)]
-    assert [(row["value"], row["coverage"]) for _, row in result.rows()] == expected[2 if since else 0 :]
-    assert [found.code for found in task_diagnostics(result)] == ["partly-covered"] * 2
-
-
+@pytest.mark.parametrize("fill", ["empty", "linear"])
 @pytest.mark.sweep(4)
-def test_the_increases_add_up_to_the_last_count_minus_the_first(seed, tmp_path):
+def test_the_increases_add_up_to_the_last_count_minus_the_first(seed, tmp_path, fill):
     rng = Random(seed)
     readings = []
     for device in "abcdefgh":
@@ -251,21 +206,11 @@ def test_the_increases_add_up_to_the_last_count_minus_the_first(seed, tmp_path):
             readings.append((device, time_s, count))
             time_s += rng.choice([1, 23, 24, 25, 47, 170]) * HOUR_S
             count += rng.choice([0, 1, 1, 3, 50])
-    source = ready_made("resample", {"how": "increase", "window": "1d", "timezone": "Europe/Berlin"})
+    parameters = {"how": "increase", "window": "1d", "timezone": "Europe/Berlin", "fill": fill}
+    source = ready_made("resample", parameters)
     rows = list(run_local(source, [written(tmp_path, readings)]).rows())
     for device, _, last in readings[19::20]:
         assert sum(row["value"] or 0 for key, row in rows if key[0] == device) == pytest.approx(last - 1000)
-
-
-@pytest.mark.parametrize(
-    ("hours", "coverage"), [(range(6, 60, 24), 0.25), (range(23, 72, 24), 1), (range(1, 60, 3), 1)]
-)
-def test_a_rise_that_mostly_came_before_its_window_lowers_the_coverage(tmp_path, hours, coverage):
-    path = written(tmp_path, [("a", MIDNIGHT_S + hour * HOUR_S, hour) for hour in hours])
-    result = run_local(ready_made("resample", {"how": "increase", "window": "1d"}), [path])
-    rows = [row for _, row in result.rows()]
-    assert (rows[1]["value"], rows[1]["coverage"]) == (24, coverage)
-    assert sum(row["value"] for row in rows) == hours[-1] - hours[0]
 
 
 @pytest.mark.parametrize(("bounds", "codes"), [({}, ["partly-covered"]), ({"until": "2025-01-11"}, [])])
@@ -275,27 +220,16 @@ def test_a_job_without_a_coverage_column_reports_partial_windows(tmp_path, bound
     assert [found.code for found in task_diagnostics(run_local(source, [path]))] == codes
 
 
-def without_dropouts(numbers):
-    """Replace the low values of a meter that returns to its count by that count."""
-    times_s, values = map(list, zip(*numbers, strict=True))
-    step, back_at = 0, 0
-    for at in range(1, len(values)):
-        count, end = values[at - 1], at
-        while end < len(values) and 0 <= values[end] < count * 9 / 10:
-            end += 1
-        if at < end < len(values) and count * 9 / 10 <= values[end] <= count * 10 / 9:
-            is_brief = len(set(values[at:end])) == 1 and times_s[end] - times_s[at] <= 6 * HOUR_S
-            jump_min = 10 * step if is_brief and values[end] >= count else 100 * step or inf
-            if values[end] - values[end - 1] > jump_min:
-                while end < len(values) and count * 9 / 10 <= values[end] < count:
-                    end += 1
-                values[at:end], back_at = [count] * (end - at), end
-        if at > back_at:
-            step = (values[at] if end > at else abs(values[at] - count)) or step
-    return list(zip(times_s, values, strict=True))
+def without_strays(numbers):
+    kept = numbers[:1]
+    for reading, (_, after) in pairwise(numbers[1:]):
+        before, count = kept[-1][1], reading[1]
+        if before > after or before <= count <= after:
+            kept.append(reading)
+    return [*kept, numbers[-1]]
 
 
-def exact_row(changes, start_s, end_s, hold_s):
+def exact_row(changes, start_s, end_s, hold_s, fill):
     integral = covered_s = on_s = 0
     for (time_s, value), (next_s, _) in pairwise([*sorted(changes), (inf, None)]):
         if value == "MM":
@@ -306,17 +240,14 @@ def exact_row(changes, start_s, end_s, hold_s):
         covered_s += held_s
         on_s += held_s if value else 0
     numbers = [(time_s, Fraction(str(value))) for time_s, value in sorted(changes) if value != "MM"]
-    numbers = without_dropouts(numbers)
+    numbers = without_strays(numbers)
     changed = [
         (before_s, time_s, after if 0 <= after < before * 9 / 10 else after - before)
         for (before_s, before), (time_s, after) in pairwise(numbers)
     ]
-    usual = [(time_s, abs(step)) for before_s, time_s, step in changed if step and time_s - before_s < 5400]
     steps = []
     for before_s, time_s, step in changed:
-        skips_window = ceil(time_s / HOUR_S) - ceil(before_s / HOUR_S) > 1
-        earlier = usual[:10] + [change for change in usual if change[0] <= before_s]
-        if skips_window and step > 1.5 * max((size for _, size in earlier[-10:]), default=0):
+        if fill == "linear" and step:
             overlap_s = Fraction(min(time_s, end_s)) - Fraction(max(before_s, start_s))
             if overlap_s > 0:
                 steps.append(step * overlap_s / (Fraction(time_s) - Fraction(before_s)))
@@ -334,8 +265,9 @@ def exact_row(changes, start_s, end_s, hold_s):
     return row | {"mean": float(integral / covered_s), "joules": float(integral), "on": float(on_s)}
 
 
+@pytest.mark.parametrize("fill", ["empty", "linear"])
 @pytest.mark.sweep(2)
-def test_any_splits_and_order_give_the_exact_result(seed, tmp_path, monkeypatch):
+def test_any_splits_and_order_give_the_exact_result(seed, tmp_path, monkeypatch, fill):
     rng, gap_max = Random(seed), [None, 1000][seed % 2]
     since_s, until_s = MIDNIGHT_S + rng.randrange(9 * HOUR_S), MIDNIGHT_S + 20 * HOUR_S + rng.randrange(9999)
     readings = []
@@ -349,9 +281,11 @@ def test_any_splits_and_order_give_the_exact_result(seed, tmp_path, monkeypatch)
     for device in "abc":
         changes = [reading[1:] for reading in readings if reading[0] == device]
         for start_s in range(since_s - since_s % HOUR_S, until_s, HOUR_S):
-            row = exact_row(changes, max(start_s, since_s), min(start_s + HOUR_S, until_s), gap_max or inf)
+            bounds_s = max(start_s, since_s), min(start_s + HOUR_S, until_s)
+            row = exact_row(changes, *bounds_s, gap_max or inf, fill)
             expected.append(((device, start_s), row))
-    windows = f"Observations('power', since={MIDNIGHT_S}).key('device').window('1h', gap_max={gap_max})"
+    windows = f"Observations('power', since={MIDNIGHT_S}).key('device')"
+    windows += f".window('1h', gap_max={gap_max}, fill={fill!r})"
     columns = "n=Count(), mean=TimeWeightedMean(), joules=Integral('1s')"
     columns += ", on=TimeOn('1s'), use=Increase(), share=Coverage()"
     source = job(f"{windows}.aggregate({columns})", since=since_s, until=until_s)

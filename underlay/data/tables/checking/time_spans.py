@@ -25,7 +25,7 @@ def follows(earlier: Span, later: Span) -> bool:
 def span_of(path: Path, layout: Layout) -> Span | None:
     """The span of a file whose rows are in the order of time, up or down. None if it has no readings."""
     times_s = []
-    for block in outer_blocks(path, layout):
+    for block in _outer_blocks(path, layout):
         at_ends = [_times_s(layout, end) for end in _ends(block)]
         if all(at_ends):
             times_s += [time_s for at_end in at_ends for time_s in at_end]
@@ -34,7 +34,7 @@ def span_of(path: Path, layout: Layout) -> Span | None:
     return (min(times_s), max(times_s)) if times_s else None
 
 
-def outer_blocks(path: Path, layout: Layout) -> Iterator[Block]:
+def _outer_blocks(path: Path, layout: Layout) -> Iterator[Block]:
     """The first and the last block. If the reader cannot skip to the end, also those between."""
     size_bytes = path.stat().st_size
     if not layout.in_place or layout.sections or size_bytes <= 2 * BLOCK_BYTES:
