@@ -28,7 +28,7 @@ from gateway.mapreduce.aggregates.windows import EARLIER, LATER, Windows
 from gateway.mapreduce.data import keys
 from gateway.mapreduce.data.sorted_runs import Pair
 from gateway.mapreduce.facts import Tally
-from gateway.mapreduce.model.grouping import IN_RADIANS, LAST_READINGS, SPREAD
+from gateway.mapreduce.model.grouping import IN_RADIANS, LAST_READINGS
 from gateway.mapreduce.model.operators import BadValue, pack_value, unpack_value
 
 METHODS = ("empty", "previous", "last", "linear")
@@ -170,16 +170,9 @@ class Filling:
         coverages = [name for name, aggregate in self.time_weighted if isinstance(aggregate, Coverage)]
         counters = [name for name, aggregate in self.time_weighted if isinstance(aggregate, Increase)]
         has_only_counters = bool(counters) and len(counters) + len(coverages) == len(carriers)
-        held: Row = {}
         for start, row, continues, _ in windows:
             if start == LATER or self.windows.is_open(start, watermark_s):
                 return
-            spread = {}
-            if SPREAD in row:
-                own = row[SPREAD] or {}
-                spread = {SPREAD: _united(held, own)}
-                if own:
-                    held = {"min": own["last"], "max": own["last"]}
             if start == EARLIER:
                 period = Period(self.since_s, self.since_s, self.windows.size_s, ends_data=False)
             else:
@@ -205,7 +198,7 @@ class Filling:
                 last_s = min(carrier.last_s for carrier in carriers.values())
                 if period.end_s - last_s > period.window_s / 2:
                     incidents.append(Incident("partial", start, "last value held"))
-            yield _Window(start, row | results | spread, continues, tuple(incidents))
+            yield _Window(start, row | results, continues, tuple(incidents))
 
     def _gap(
         self,
@@ -233,10 +226,6 @@ class Filling:
             )
         method = self.method if right_s - start <= windows.gap_max_s else "empty"
         unfilled: Row = dict.fromkeys(self.counts, 0) | {name: None for name, _ in self.time_weighted}
-        if self.time_weighted and SPREAD in (left or right or ()):
-            unfilled[SPREAD] = None
-        elif method == "linear" and left and right and SPREAD in left:
-            unfilled[SPREAD] = _united(left[SPREAD], right[SPREAD])
         while start < right_s and not windows.is_open(start, watermark_s):
             share = 0.0
             if left and right:
@@ -253,13 +242,6 @@ class Filling:
 def _series_of(keyed_row: tuple[Any, Row]) -> Any:
     key, _ = keyed_row
     return key[:-1]
-
-
-def _united(*spreads: Row | None) -> Row:
-    """The `min` and `max` of several `SPREAD` cells."""
-    ends = [spread.get(end) for spread in spreads if spread for end in ("min", "max")]
-    known = [end for end in ends if end is not None]
-    return {"min": min(known, default=None), "max": max(known, default=None)}
 
 
 def _filled_direction(name: str, left: Row, right: Row, share: float) -> float | None:

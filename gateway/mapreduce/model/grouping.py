@@ -46,7 +46,6 @@ STATES_BYTES_MAX = 16 << 20
 """Size limit of one key's packed aggregates. A merge holds one such pair per run in memory."""
 IN_RADIANS = "\0radians"
 """A cell with the names of the columns whose mean is in radians. `Filling` removes it."""
-SPREAD = "\0spread"
 LAST_READINGS = "\0last"
 """A cell that `Filling` takes out of a row: the window's last reading, by the name of the column."""
 
