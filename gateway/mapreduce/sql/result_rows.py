@@ -179,12 +179,11 @@ def _fetched(connection: duckdb.DuckDBPyConnection, query: str, width: int) -> I
 def _dicts(batch: Batch, types: dict[str, str]) -> list[dict[str, Any]]:
     """Name the cells, and convert JSON to nested values."""
     rows: list[dict[str, Any]] = list(map(dict, map(zip, repeat(tuple(types)), batch)))
+    decoder = json.JSONDecoder(parse_int=_exact_integer, parse_float=_exact_float)
     for name, sql_type in types.items():
         if sql_type == "JSON":
             for row in rows:
-                row[name] = json.loads(
-                    row[name] or "null", parse_int=_exact_integer, parse_float=_exact_float
-                )
+                row[name] = decoder.decode(row[name] or "null")
     return rows
 
 
