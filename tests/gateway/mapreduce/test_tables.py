@@ -64,13 +64,6 @@ def warnings_of(tmp_path, job, values, code, **options):
     return text_of(job_runs.run(source, "local", [tmp_path / "t.csv"]), code)
 
 
-def test_a_bound_is_shown_in_the_zone_of_a_table_in_local_time(tmp_path):
-    job = "Observations('rain', since='2024-06-02T00:00')"
-    code = "ambiguous-time-bound"
-    assert "2024-06-02T02:00:00+02:00" in warnings_of(tmp_path, job, [1], code, timezone="Europe/Berlin")
-    assert not warnings_of(tmp_path, job, [1], code)
-
-
 @pytest.mark.parametrize("code", [-7999, -9900], ids=["a Campbell logger", "NREL's TMY3"])
 def test_the_error_value_of_a_known_source_is_no_value(tmp_path, code):
     assert str(code) in warnings_of(tmp_path, "Observations('rain')", [20] * 9 + [code], "error-code")
@@ -146,14 +139,6 @@ def test_a_footer_does_not_hide_that_the_kind_is_another(tmp_path):
     text = "time,temperatur\n2024-06-01 10:00,20\n2024-06-01 11:00,21\nSumme,41\n"
     with pytest.raises(InputError, match="did you mean --set kind=temperatur"):
         outcome_of(tmp_path, "hourly", text)
-
-
-def test_days_in_utc_over_a_table_in_local_time_are_reported(tmp_path):
-    job = "Observations().key('device').window('1d').aggregate(mean=Mean())"
-    (tmp_path / "job.py").write_text(f"from birdhouse import *\njob = {job}")
-    text = "time,temperature\n2024-06-01 00:30,20\n"
-    outcome = outcome_of(tmp_path, str(tmp_path / "job.py"), text, timezone="Europe/Berlin")
-    assert "the windows follow UTC" in text_of(outcome, "utc-windows")
 
 
 def test_the_zone_in_a_heading_holds_and_the_option_gives_the_days(tmp_path):
@@ -478,7 +463,7 @@ def test_only_a_job_that_uses_times_hears_about_their_zone(tmp_path):
     daily = ready_made("count", {"window": "1d"})
     assert text_of(job_runs.run(daily, "local", [path]), "utc-assumed")
     path.write_text("time,temperature\n2024-06-01T00:30+02:00,1\n")
-    assert "--timezone UTC+02:00" in text_of(job_runs.run(daily, "local", [path]), "utc-windows")
+    assert "UTC+02:00" in text_of(job_runs.run(daily, "local", [path]), "local-days")
 
 
 def test_a_time_weighted_job_may_group_by_the_heading_of_the_device(tmp_path):

@@ -3,6 +3,8 @@
 Two rules of release 0.8.0 mended one case and broke another. Add a case here before you change a rule.
 """
 
+import re
+from contextlib import nullcontext
 from itertools import permutations
 
 import pytest
@@ -301,7 +303,7 @@ SONGS = "timestamp,species,score;2025-05-14T00:40:00+02:00,Owl,1;2025-05-14T05:1
 
 
 @pytest.mark.parametrize(
-    ("term", "warns"),
+    ("term", "asks"),
     [
         ("hour(T)", True),
         ("T::date", True),
@@ -310,22 +312,23 @@ SONGS = "timestamp,species,score;2025-05-14T00:40:00+02:00,Owl,1;2025-05-14T05:1
         ("strftime(T, '%H')", True),
         ("date_trunc('day', T)", True),
         ("time_bucket(interval 1 day, T)", True),
+        ("T > '2025-05-01'::date", True),
+        ("T > '2025-05-01T00:00Z'", False),
         ("time_bucket('1 hour', T)", False),
         ("extract(epoch from T)", False),
-        ("T > '2025-05-01'::date", False),
         ("hour(T at time zone 'Europe/Berlin')", False),
         ("T", False),
     ],
 )
-def test_sql_says_when_its_hours_are_utc_and_the_files_were_not(tmp_path, term, warns):
-    paths = written(tmp_path, SONGS)
+def test_sql_asks_if_it_takes_hours_of_times_with_several_offsets(tmp_path, term, asks):
+    paths = written(tmp_path, SONGS.replace("+02:00", "+01:00", 1))
     for view, time in [("source", '"timestamp"'), ("readings", "time")]:
-        query = f"select {term.replace('T', time)} from {view}"
-        assert ("utc-windows" in warnings(run(query, paths))) == warns
+        with pytest.raises(Ambiguous, match="several zones") if asks else nullcontext():
+            run(re.sub(r"\bT\b", time, f"select {term} from {view}"), paths)
 
 
 def test_sql_in_the_files_zone_has_no_warning(tmp_path):
     query = 'select hour("timestamp") as h from source order by 1'
-    for text, timezone in [(SONGS, "+02:00"), (SONGS.replace("+02:00", "Z"), "")]:
+    for text, timezone in [(SONGS, "+02:00"), (SONGS, ""), (SONGS.replace("+02:00", "Z"), "")]:
         outcome = run(query, written(tmp_path, text), timezone=timezone)
         assert (column(outcome, "h"), warnings(outcome)) == ([0, 5], set())
