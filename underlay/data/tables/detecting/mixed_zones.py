@@ -31,6 +31,7 @@ _HINT = "Set the zone with --timezone."
 _FORMATS_WITH_OPTIONAL_ZONE = ("iso", "dmy", "mdy", "ymd")
 _ZONE_BYTES = b"+-:Z/T"
 """A zone has one of these, as in `-05`, `CET` or `Asia/Tokyo`."""
+_FORM_SQL = "strlen({time}), suffix({time}, 'Z'), contains({time}, '+'), {time} like '%:%-%'"
 _SKELETONS_MAX = 1 << 16
 
 
@@ -157,7 +158,7 @@ def _read_forms(path: Path, layout: Layout) -> _Forms:
         return forms
     forms = _Forms(layout)
     if layout.container == "parquet":
-        forms.add_rows(_parquet_examples(path, layout))
+        forms.add_rows(parquet_examples(path, layout, _FORM_SQL))
     elif layout.sections:
         forms.add_rows(_all_rows(path, layout))
     else:
@@ -166,13 +167,16 @@ def _read_forms(path: Path, layout: Layout) -> _Forms:
     return forms
 
 
-def _parquet_examples(path: Path, layout: Layout) -> Iterator[list[str]]:
-    """Yield a row for each form of the times, if those are text. Its other cells are empty."""
+def parquet_examples(path: Path, layout: Layout, form_sql: str) -> Iterator[list[str]]:
+    """Yield a row for each form of the times, if those are text. Its other cells are empty.
+
+    `form_sql` is the SQL that tells forms apart, with `{time}` for the time.
+    """
     with parquet_rows(path, layout.packing) as rows:
         if str(rows.whole.types[layout.time[-1]]) != "VARCHAR":
             return
         time = f"#{layout.time[-1] + 1}"
-        form = f"strlen({time}), suffix({time}, 'Z'), contains({time}, '+'), {time} like '%:%-%'"
+        form = form_sql.format(time=time)
         cells = ", ".join(f"any_value(#{at + 1})::VARCHAR" for at in layout.time)
         examples = rows.whole.aggregate(cells, form).fetchall()
     for example in examples:

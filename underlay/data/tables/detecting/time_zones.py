@@ -7,17 +7,18 @@ Parsing every time would take longer than a job does. A time's zone is at its *e
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 
+from underlay.data.tables.detecting.mixed_zones import parquet_examples
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.blocks import blocks, text_blocks
-from underlay.data.tables.opening.containers import parquet_rows
 from underlay.data.tables.parsing.rows import aligned_cells, cells_of, time_cell
 from underlay.data.tables.parsing.times import PER_SECOND, moment_of, table_zone
 
 _ENDING = r"(?:[-+][\d:]+(?: \(.*\))?|[A-Za-z_/]+)$"
+_ENDING_SQL = "strlen({time}), if(suffix({time}, 'Z'), 'Z', regexp_extract({time}, '" + _ENDING + "'))"
 
 
 def zones_in(path: Path, layout: Layout) -> list[str]:
@@ -29,7 +30,7 @@ def zones_in(path: Path, layout: Layout) -> list[str]:
         return [default_zone]
     search = _Search(layout, default_zone)
     if layout.container == "parquet":
-        search.add_rows(_parquet_examples(path, layout))
+        search.add_rows(parquet_examples(path, layout, _ENDING_SQL))
         return list(search.zones) or [default_zone]
     for number, block in enumerate(blocks(path, layout)):
         rows = (cells for _, cells in aligned_cells(block, layout))
@@ -112,17 +113,3 @@ class _Search:
         return re.compile(
             rb'(?:%b(?:"[^"]*+|%b)%b[^\n]*+\n)*+' % (earlier_cells, plain_cell, self._known_ending())
         )
-
-
-def _parquet_examples(path: Path, layout: Layout) -> Iterator[list[str]]:
-    """Yield a row for each ending of the times, if those are text. Its other cells are empty."""
-    with parquet_rows(path, layout.packing) as rows:
-        if str(rows.whole.types[layout.time[-1]]) != "VARCHAR":
-            return
-        time = f"#{layout.time[-1] + 1}"
-        cells = ", ".join(f"any_value(#{at + 1})::VARCHAR" for at in layout.time)
-        ending = f"if(suffix({time}, 'Z'), 'Z', regexp_extract({time}, '{_ENDING}'))"
-        examples = rows.whole.aggregate(cells, f"strlen({time}), {ending}").fetchall()
-    for example in examples:
-        by_place = dict(zip(layout.time, example, strict=True))
-        yield [by_place.get(at) or "" for at in range(len(layout.names))]
