@@ -19,7 +19,7 @@ from gateway.mapreduce.duplicates.planning import mark_copies, mark_repeats
 from gateway.mapreduce.inputs.splits import ExpectedInput, FileSplit, Selection, plan_inputs
 from gateway.mapreduce.output.copies import dropped_copies
 from underlay.data.tables.causes import once_per_cause
-from underlay.data.tables.checking.doubtful_codes import about_doubts, unanswered
+from underlay.data.tables.checking.doubtful_codes import about_codes
 from underlay.data.tables.checking.file_devices import about_file_devices
 from underlay.data.tables.checking.successive_files import device_spans
 from underlay.data.tables.columns.views import Wanted, as_rows
@@ -29,7 +29,6 @@ from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.blocks import rough_line_count
 from underlay.data.tables.opening.sheet_paths import with_sheet_name
 from underlay.data.tables.options import TableOptions, flags_of, states_no_times
-from underlay.data.tables.parsing.error_codes import CodeLog
 from underlay.data.tables.parsing.times import FORMATS
 from underlay.data.tables.parsing.undated import with_year_note
 from underlay.data.tables.schema import Schema
@@ -89,7 +88,7 @@ def print_look(
             *about_file_devices(files, options, spans),
             *dropped_copies(counted_once),
             *_survey_diagnostics(survey, names),
-            *about_doubts(unanswered(survey.doubts, files.values())),
+            *about_codes(list(files.values())),
         ]
     )
     listener()(None)  # The output needs the terminal.
@@ -157,7 +156,7 @@ def _print_json(
             for name, meaning, cell_type in _columns(layout)
         ],
         "schemas": schema_entries,
-        **{key: value for key, value in msgspec.to_builtins(survey).items() if key != "doubts"},
+        **msgspec.to_builtins(survey),
         "warnings": list(map(str, diagnostics)),
         "diagnostics": diagnostics,
     }
@@ -194,7 +193,6 @@ def _survey(splits: Sequence[FileSplit]) -> Survey:
         else:
             reading_splits.append(replace(split, layout=layout))
 
-    code_log = CodeLog()
     line_counts = [rough_line_count(split.file, split.layout) for split in splits if split.layout]
     lines_total = 0 if None in line_counts else sum(filter(None, line_counts))
     lines_read = 0
@@ -206,11 +204,10 @@ def _survey(splits: Sequence[FileSplit]) -> Survey:
 
     def reader(chosen: Sequence[FileSplit]) -> Read:
         return lambda on_bad: chain.from_iterable(
-            records_of_file(split, Selection(), on_bad, code_log=code_log, on_lines=on_lines)
-            for split in chosen
+            records_of_file(split, Selection(), on_bad, on_lines=on_lines) for split in chosen
         )
 
-    return describe(reader(reading_splits), reader(event_splits), code_log.found)
+    return describe(reader(reading_splits), reader(event_splits))
 
 
 def _print_survey(survey: Survey, *, wide: bool, timed: bool) -> None:

@@ -25,7 +25,7 @@ from gateway.imports.client.sources import (
     stated_options,
     stored_kinds,
 )
-from gateway.imports.client.stored_codes import stored_code_times
+from gateway.imports.client.stored_codes import stored_codes
 from gateway.imports.client.uncatalogued import continued_layouts, with_stored_labels
 from gateway.imports.client.unit_clashes import check_losses
 from gateway.mapreduce.aggregates import Count
@@ -41,6 +41,7 @@ from gateway.storage.import_records.catalogue import ImportEntry
 from underlay.data.meaning import QUANTITIES, is_one_of
 from underlay.data.rules import COLUMN_GUESSED, DATED_DEVICES, DUPLICATES, NON_NUMERIC, YEAR_GUESSED
 from underlay.data.tables.ambiguity import Ambiguous, Choice
+from underlay.data.tables.checking.code_verdicts import with_codes
 from underlay.data.tables.checking.series_rules import as_device
 from underlay.data.tables.columns.devices import may_be_shared
 from underlay.data.tables.columns.views import as_rows
@@ -144,7 +145,9 @@ class InputFiles:
         expected = expected_input(self._source)
         # An import stores every column, whatever the job that checks it reads.
         wanted = replace(expected.wanted, time=True, needs_dates=True, unread=(), is_complete=False)
-        wanted = replace(wanted, stored_kinds=tuple(self._stored_kinds.items()))
+        wanted = replace(
+            wanted, stored_kinds=tuple(self._stored_kinds.items()), has_remembered_schema=bool(earlier)
+        )
         expected = replace(expected, options=options, wanted=wanted)
         if earlier and expected.missed_keys == "add-or-stop":
             expected = replace(expected, missed_keys="stop")
@@ -186,6 +189,7 @@ class InputFiles:
             layouts[path] = layout
             self._renamed.append(path)
         for path, layout in self._former_layouts(layouts, earlier, expected.missed_keys).items():
+            layout = with_codes(path, layout, may_drop=True)
             tables[path] = _as_stored(replace(tables[path], layout=layout))
             layouts[path] = layout
             self.continued.append(path)
@@ -216,16 +220,16 @@ class InputFiles:
         return self._earlier_devices.renamed(layouts)
 
     def _with_stored_codes(self, file: InputFile) -> InputFile:
-        """Keep the error codes that the store already has, unless the import replaces them.
+        """Follow the store's verdict on the error codes of stored rows, unless the import replaces them.
 
-        Events are never replaced, so one that lost its code would be stored a second time.
+        Events are never replaced, so one with another verdict would be stored a second time.
         """
         assert file.table.layout is not None
         if self._pages is None or (self._replaces and file.table.layout.shape != "events"):
             return file
-        times_s = stored_code_times(self._pages, file.table.file, file.table.layout, self._stored_tables)
-        table = replace(file.table, layout=replace(file.table.layout, coded_times_s=times_s))
-        return file._replace(table=table, layout=replace(file.layout, coded_times_s=times_s))
+        codes = stored_codes(self._pages, file.table.file, file.table.layout, self._stored_tables)
+        table = replace(file.table, layout=replace(file.table.layout, stored_codes=codes))
+        return file._replace(table=table, layout=replace(file.layout, stored_codes=codes))
 
     def _skip_repeats(self, *, keep_conflicts: bool) -> None:
         """Leave out the stretches of rows that a file repeats. `copies` compares the files."""

@@ -34,7 +34,6 @@ from underlay.data.tables.checking.units import units_as_read
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.locations import InputName
 from underlay.data.tables.options import TableOptions
-from underlay.data.tables.parsing.error_codes import about_codes
 from underlay.data.tables.series import summary
 from underlay.diagnostics import Diagnostic, report
 from underlay.errors import InputError
@@ -142,8 +141,7 @@ def run_import(
             with closing(TableReader(limit)) as reader:
                 result, series = _read(inputs, reader, readings, on_progress)
             on_progress(Progress("checking", 0, result.readings))
-            codes = about_codes(reader.code_log.found)
-            report([*inputs.diagnostics(result.readings), *codes, *_about_bad_rows(result)])
+            report([*inputs.diagnostics(result.readings), *_about_bad_rows(result)])
             if client is None or not result.readings:
                 return result
             check_units(client, reader.units)

@@ -191,6 +191,7 @@ class Remainders:
 def _described(path: Path, layout: Layout, options: TableOptions) -> ImportedTable:
     """Create a table's initial description, leaving out what applies only to this one file."""
     time_format, _ = pattern_and_day(layout.time_format)
+    fields = {field.at for field in layout.fields}  # they are stored without their error codes
     table = ImportedTable(
         layout=replace(
             layout,
@@ -199,7 +200,8 @@ def _described(path: Path, layout: Layout, options: TableOptions) -> ImportedTab
             time_format=time_format,
             units={},
             second_pass=(),
-            coded_times_s={},
+            codes=tuple(code for code in layout.codes if code.verdict == "dropped" and code.at not in fields),
+            stored_codes={},
             copies=None,
             sections=(),
             repeats_header=False,

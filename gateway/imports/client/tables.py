@@ -41,7 +41,6 @@ from underlay.data.tables.checking.implied_intervals import implied_interval_s
 from underlay.data.tables.columns.event_logs import names_a_detector
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.parsing.cells import EMPTY_CELLS, GAP_FIELD
-from underlay.data.tables.parsing.error_codes import CodeLog
 from underlay.data.tables.parsing.missing_times import NO_TIME
 from underlay.data.tables.parsing.rows import readings
 from underlay.data.tables.schema import stated
@@ -65,7 +64,6 @@ class TableReader:
         """The unit in which each series is stored, then those that were converted to it."""
         self.converted: set[str] = set()
         self.interval_series: set[tuple[str, str]] = set()
-        self.code_log = CodeLog()
         self._tables: list[ImportedTable] = []
         self._clash = ""
         self._opened = ExitStack()
@@ -132,7 +130,6 @@ class TableReader:
             make=make,
             on_bad=on_bad,
             after_row=remainders.end_row,
-            code_log=self.code_log,
         )
         if not has_usual_rows(table, layout):
             return gathered(read_rows(blocks_of(table)))

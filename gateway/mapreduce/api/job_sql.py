@@ -57,7 +57,7 @@ from gateway.mapreduce.sql.readings import readings_of_export, readings_of_files
 from gateway.mapreduce.sql.same_instants import aggregates, check_conflicts
 from gateway.mapreduce.sql.series_warnings import relevant_warnings
 from gateway.mapreduce.sql.source import FILE_COLUMN, source_of_files
-from gateway.mapreduce.sql.source_codes import SourceCodes, check_readings
+from gateway.mapreduce.sql.source_codes import check_query_codes
 from gateway.mapreduce.sql.stored_readings import fill_units, show_full_kinds, spell_as_in_query
 from gateway.mapreduce.sql.stored_source import views_of_store
 from gateway.mapreduce.sql.unit_check import may_convert, needed_conversions
@@ -162,6 +162,7 @@ def _run_sql(
         if file_zone:
             return _run_sql(query, paths, table, since, until, at, casts, units, parameters, plan, file_zone)
 
+    of_codes = check_query_codes(plan.tables, usage, reads_source=needs_source, reads_readings=needs_readings)
     announce("loading the data")
     outcome = Outcome("sql", Result((), 0.0, ()), from_files=True, inputs=plan.paths)
     with open_database(zone) as (database, folder):
@@ -176,8 +177,7 @@ def _run_sql(
         elif needs_readings:
             outcome = _load_readings(database, folder, export, plan, at)
         loaded = outcome.result
-        check_readings(loaded.findings, usage)
-        diagnostics = list(outcome.diagnostics)
+        diagnostics = [*outcome.diagnostics, *of_codes]
         if not paths:
             diagnostics = relevant_warnings(database, diagnostics, imported, usage)
         may_repeat = bool(paths and loaded.findings and may_have_repeats(selection, loaded.findings))
@@ -189,7 +189,6 @@ def _run_sql(
                 replace(table, timezone=zone),  # for further columns of times
                 selection,
                 casts or {},
-                SourceCodes(usage),
                 names_files=names_files,
                 limit=limit,
             )

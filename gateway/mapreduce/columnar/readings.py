@@ -21,7 +21,6 @@ from gateway.mapreduce.columnar.batch import (
     NO_TEXT,
     WHOLE_LIMIT,
     Batch,
-    Doubles,
     Integers,
     Mask,
     Texts,
@@ -35,7 +34,7 @@ from gateway.mapreduce.inputs.splits import Selection, matcher
 from underlay.data.meaning import convert
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.parsing.cells import GAP_FIELD, is_marker, name_of, number_of, value_parser
-from underlay.data.tables.parsing.error_codes import CodeLog, codes_of, found_code, possible_codes
+from underlay.data.tables.parsing.error_codes import codes_of, possible_codes
 from underlay.data.tables.parsing.rows import converted_places, sequence_of, units_of
 
 VALUE = ""
@@ -53,8 +52,6 @@ class Wanted(NamedTuple):
     """The fields, and `VALUE`, in which any text but a marker makes a row unusual."""
     gaps: bool = False
     """Whether batches must tell a marker from an absent field. See `Batch.marked`."""
-    code_log: CodeLog | None = None
-    """Gets the error codes that are left out."""
 
 
 def sources_of(layout: Layout, wanted: Wanted) -> list[tuple[Field | None, dict[str, Field | None]]]:
@@ -99,8 +96,6 @@ class Readings:
         self._size = len(self._lines)
         self.usual: Mask = np.ones(self._size, bool)
         self._filled: dict[Field, Mask] = {}
-        self._code_cells: list[tuple[Field, str, Integers, Doubles]] = []
-        """For each column and kind with error codes: their rows, and the column's numbers."""
         sources = sources_of(layout, wanted)
         fields: list[Field] = []
         for kind, by_name in sources:
@@ -110,8 +105,6 @@ class Readings:
         self._selected = self._select(wanted.selection)
         self._records = [self._records_of(kind, by_name) for kind, by_name in sources]
         self._cells.close()
-        if wanted.code_log:
-            self._log_codes(wanted.code_log)
 
     @property
     def unselected(self) -> int:
@@ -288,7 +281,7 @@ class Readings:
         return Values(numbers, whole, values.texts)
 
     def _field(self, field: Field) -> Values:
-        parse = value_parser(self._layout.keeping_codes(), field)
+        parse = value_parser(self._layout, field)
         if not _has_numbers(field):
             return self._without_codes(field, self._parsed(self._texts(field.at), parse))
         values = self._numbers(field.at, parse)
@@ -310,15 +303,7 @@ class Readings:
             kind = self._kind.values[kind_code]
             of_kind = rows[kinds == kind_code]
             is_code[of_kind] = np.isin(values.numbers[of_kind], sorted(codes_of(layout, field, kind)))
-            self._code_cells.append((field, kind, of_kind[is_code[of_kind]], values.numbers))
         return Values(np.where(is_code, nan, values.numbers), values.whole & ~is_code, values.texts)
-
-    def _log_codes(self, log: CodeLog) -> None:
-        """The row reader logs those of the unusual rows."""
-        for field, kind, rows, numbers in self._code_cells:
-            taken = rows[self.usual[rows] & self._selected[rows]]
-            for number in np.unique(numbers[taken]).tolist():
-                log.found.add(found_code(self._layout, field, kind, number))
 
     def _numbers(self, at: int, parse: Callable[[str], Any]) -> Values:
         """A column's plain numbers, and what `parse` makes of its other cells."""

@@ -28,7 +28,6 @@ from gateway.mapreduce.inputs.splits import FileSplit
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.blocks import Block
 from underlay.data.tables.parsing import rows
-from underlay.data.tables.parsing.error_codes import CodeLog
 
 __all__ = ["Piece", "Wanted", "obstacle", "scan"]
 
@@ -174,14 +173,12 @@ def _pieces(
         yield Piece(
             layout,
             Batch.empty(wanted.fields),
-            _others(chunk, usual, left_out, wanted.code_log),
+            _others(chunk, usual, left_out),
             reason=reason,
         )
 
 
-def _others(
-    chunk: Chunk, usual: Mask, left_out: OnSkipped, code_log: CodeLog | None
-) -> Iterator[tuple[int, Record]]:
+def _others(chunk: Chunk, usual: Mask, left_out: OnSkipped) -> Iterator[tuple[int, Record]]:
 
     def on_bad(table: Table, line: int, why: str) -> None:
         left_out(f"{table.split.name} line {line}", why)
@@ -195,9 +192,7 @@ def _others(
         taken_lines = lines[taken]
         for block in blocks(~taken):
             remaining, skipped = without_lines(block, taken_lines)
-            for record in rows.readings(
-                table.layout, remaining, row_type, partial(on_bad, table), skipped, code_log=code_log
-            ):
+            for record in rows.readings(table.layout, remaining, row_type, partial(on_bad, table), skipped):
                 yield table.number, aliased(table.layout, record)
 
 

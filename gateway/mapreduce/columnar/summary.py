@@ -9,8 +9,7 @@ Python then interprets names, hours and the selection once for each group. A gro
 
 The rows of any other group are left to `Readings`. So a bad row slows down only its own group.
 
-A *chunk* is a bounded number of rows in DuckDB (`chunks`). A *wide* table has a column for each kind. A
-*sentinel* is a number such as -999, which often means no reading.
+A *chunk* is a bounded number of rows in DuckDB (`chunks`). A *wide* table has a column for each kind.
 """
 
 from __future__ import annotations
@@ -40,7 +39,6 @@ from gateway.mapreduce.columnar.readings import (
 from gateway.mapreduce.columnar.states import DIGIT_BITS
 from gateway.mapreduce.columnar.times import clock_of
 from gateway.mapreduce.inputs.splits import matcher
-from underlay.data.tables.checking.profile import SENTINELS
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.parsing.cells import BUOY_MARKER, MISSING_WORDS, value_parser
 from underlay.data.tables.parsing.error_codes import codes_of, has_codes_by_kind, possible_codes
@@ -67,7 +65,7 @@ class Summary(NamedTuple):
     kind: Texts
     file: Integers
     figures: dict[str, NDArray[Any]]
-    """The columns of a `Profile`, the counts `numbers` and `zeros`, `min`, `max` and the `DIGITS`."""
+    """`first_s`, `last_s`, the counts `readings`, `numbers` and `zeros`, `min`, `max` and the `DIGITS`."""
 
 
 class Summarized(NamedTuple):
@@ -96,8 +94,6 @@ class Summarizer:
         self._is_paying = False
         """Whether the last attempt succeeded, so that the next chunk needs no trial."""
         self._failures = self._chunks_to_skip = 0
-        self._seeks_sentinels = False
-        """The search takes a fifth of a query's time, so it starts once a group's range includes one."""
 
     @property
     def wants_large_chunks(self) -> bool:
@@ -121,9 +117,7 @@ class Summarizer:
         return summarized
 
     def _new_query(self, chunk: Chunk) -> GroupQuery:
-        return GroupQuery(
-            self._database, chunk, self._wanted, self._windows, seeks_sentinels=self._seeks_sentinels
-        )
+        return GroupQuery(self._database, chunk, self._wanted, self._windows)
 
     def _query(self, chunk: Chunk) -> Summarized | None:
         from duckdb import OutOfMemoryException  # noqa: PLC0415 - the row path must work without DuckDB
@@ -137,15 +131,7 @@ class Summarizer:
             self._is_paying = False
             self._chunks_to_skip = 4**self._failures
             self._failures += 1
-        elif not self._seeks_sentinels and any(map(_may_have_sentinel, summarized.summaries)):
-            self._seeks_sentinels = True
-            return self._query(chunk)
         return summarized
-
-
-def _may_have_sentinel(summary: Summary) -> bool:
-    lows, highs = summary.figures["min"], summary.figures["max"]
-    return any(((lows <= sentinel) & (sentinel <= highs)).any() for sentinel in SENTINELS)
 
 
 def _is_supported(chunk: Chunk, wanted: Wanted) -> bool:
@@ -181,10 +167,7 @@ class GroupQuery:
     digits: tuple[str, ...] = tuple(DIGITS)
     """The digits of the exact sums. Without any, there are no sums."""
 
-    def __init__(
-        self, database: Any, chunk: Chunk, wanted: Wanted, windows: Windows | None, *, seeks_sentinels: bool
-    ) -> None:
-        self._seeks_sentinels = seeks_sentinels
+    def __init__(self, database: Any, chunk: Chunk, wanted: Wanted, windows: Windows | None) -> None:
         self._database = database
         self._chunk = chunk
         self._selection = wanted.selection
@@ -307,20 +290,11 @@ class GroupQuery:
         is_marker = [f"{cell.number} = '{marker!r}'::double" for marker in missing_numbers(layout)]
         has_no_value = " or ".join([is_text, *is_marker])
         value = self._values[field] = named(f"if({has_no_value}, null, {cell.number})")
-        ordinary_value = value
-        sentinels = "0"
-        if self._seeks_sentinels:
-            bit = named(_sentinel_bit(value))
-            ordinary_value = f"if({bit} = 0, {value}, null)"
-            sentinels = f"bit_or({bit})"
         figures = {
             "numbers": f"count({value})",
             "zeros": f"coalesce(count_if({value} = 0), 0)::bigint",
             "min": f"coalesce(min({value}), 'inf'::double)",
             "max": f"coalesce(max({value}), '-inf'::double)",
-            "low": or_nan(f"min({ordinary_value})"),
-            "high": or_nan(f"max({ordinary_value})"),
-            "sentinels": sentinels,
         }
         if layout.wide:  # an empty cell is no record
             ticks = f"if({value} is null, null, {self._clock.ticks})"
@@ -340,13 +314,11 @@ class GroupQuery:
         return figures
 
     def _may_be_code(self, field: Field, value: str) -> str:
-        """SQL for whether a number may be an error code. `Readings` then decides that, and reports it."""
+        """SQL for whether a number may be an error code. `Readings` then decides that."""
         layout = self._layout
         codes = (
             possible_codes(layout) if has_codes_by_kind(layout, field) else sorted(codes_of(layout, field))
         )
-        if not self._seeks_sentinels:  # a sentinel starts the search, and the query is repeated
-            codes = [code for code in codes if code not in SENTINELS]
         if not codes:
             return "false"
         listed = ", ".join(f"'{code!r}'::double" for code in codes)
@@ -459,19 +431,9 @@ def _interval_s(windows: Windows | None) -> int:
     return gcd(DAY_S, int(windows.size_s), int(windows.slide_s))
 
 
-def _sentinel_bit(number: str) -> str:
-    """SQL for a number's bit in a profile's `sentinels`. The first case is a fast path for most numbers."""
-    below = max(sentinel for sentinel in SENTINELS if sentinel < 0)
-    above = min(sentinel for sentinel in SENTINELS if sentinel > 0)
-    cases = [
-        f"when {number} = '{sentinel}'::double then {1 << bit}" for bit, sentinel in enumerate(SENTINELS)
-    ]
-    return f"case when {number} > {below} and {number} < {above} then 0 {' '.join(cases)} else 0 end"
-
-
 def _missing_words(layout: Layout, field: Field) -> str:
     """SQL for a list of the usual spellings of a missing value."""
-    parse = value_parser(layout.keeping_codes(), field)
+    parse = value_parser(layout, field)
     words = ["", " ", "NaN", BUOY_MARKER, *sorted(MISSING_WORDS), *layout.missing]
     spellings = dict.fromkeys(spelling for word in words for spelling in (word, word.upper(), word.title()))
     missing = [word.replace("'", "''") for word in spellings if word.isprintable() and parse(word) is None]

@@ -28,7 +28,6 @@ from underlay.data.tables.opening.blocks import (
     text_blocks,
 )
 from underlay.data.tables.opening.lines import LONG_LINE, TOO_LONG
-from underlay.data.tables.parsing.error_codes import CodeLog
 from underlay.data.tables.parsing.rows import readings, sequence_of, units_of
 
 OnSkipped = Callable[[str, str], None]
@@ -46,7 +45,6 @@ def records_of_file(
     *,
     lookups: Lookups | None = None,
     encoding: str = "",
-    code_log: CodeLog | None = None,
     on_lines: OnLines = lambda _: None,
 ) -> Iterator[AnyRecord]:
     """Return the selected records of a split. Reading them raises BadFile if the file is malformed.
@@ -54,7 +52,7 @@ def records_of_file(
     With `lookups`, a record supplies any column on request. `encoding` is for lines of text.
     """
     return chain.from_iterable(
-        _selected(file, selection, left_out, lookups, encoding, code_log, on_lines) for file in split.files
+        _selected(file, selection, left_out, lookups, encoding, on_lines) for file in split.files
     )
 
 
@@ -64,7 +62,6 @@ def _selected(
     left_out: OnSkipped,
     lookups: Lookups | None,
     encoding: str,
-    code_log: CodeLog | None,
     on_lines: OnLines,
 ) -> Iterator[AnyRecord]:
     layout = layout_of(split)
@@ -74,9 +71,7 @@ def _selected(
     if layout.native:
         records = (record for _, record in _documents(split, layout, left_out, on_lines))
     else:
-        records = _rows(
-            split, layout, counting_lines(blocks_of(split), on_lines), left_out, lookups, code_log
-        )
+        records = _rows(split, layout, counting_lines(blocks_of(split), on_lines), left_out, lookups)
     if layout.has_payloads and not layout.gaps:
         records = (record for record in records if not is_gap_record(record))
     if layout.kind_aliases or layout.value_aliases:
@@ -175,11 +170,8 @@ def _rows(
     text_blocks: Iterable[Block],
     left_out: OnSkipped,
     lookups: Lookups | None = None,
-    code_log: CodeLog | None = None,
 ) -> Iterator[Record]:
-    complete = (
-        Columns(layout, layout, lookups, code_log).attached if lookups and not layout.has_payloads else None
-    )
+    complete = Columns(layout, layout, lookups).attached if lookups and not layout.has_payloads else None
     if layout.units:
         complete = partial(_with_conversion, layout, {field.name: field for field in layout.fields}, complete)
     return readings(
@@ -188,7 +180,6 @@ def _rows(
         _maker(layout),
         lambda line, why: left_out(f"{split.name} line {line}", why),
         complete=complete,
-        code_log=code_log,
     )
 
 

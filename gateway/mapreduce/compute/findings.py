@@ -19,13 +19,6 @@ from numpy.typing import NDArray
 
 from gateway.mapreduce.columnar.summary import DAY_S
 from gateway.mapreduce.inputs.splits import FileSplit
-from underlay.data.tables.checking.doubtful_codes import (
-    Doubt,
-    doubts_among,
-    doubts_by_kind,
-    doubts_in,
-    telling_numbers,
-)
 from underlay.data.tables.checking.profile import (
     ROW,
     Coded,
@@ -38,7 +31,6 @@ from underlay.data.tables.checking.profile import (
     turns,
 )
 from underlay.data.tables.checking.successive_files import device_spans
-from underlay.data.tables.parsing.error_codes import FoundCode
 
 ERAS_S = (-inf, -5_364_662_400, 0, 31_536_000, 315_532_800, 4_102_444_800, inf)
 """The boundaries of the eras in which times are counted: the years 1800, 1970, 1971, 1980 and 2100."""
@@ -72,12 +64,6 @@ class Tally(msgspec.Struct):
     """A file with times in each era."""
     missing_times: int = 0
     """The readings of tables whose column of times is empty. They are in no era."""
-    codes: set[FoundCode] = set()
-    """The error codes that were left out, also from kinds that are not selected."""
-    measured: str = ""
-    """The field whose numbers are profiled, if that is not the value."""
-    further: dict[str, set[float]] = {}
-    """The `telling_numbers` of each other field that the job computes with."""
 
     def merge(self, other: Tally) -> None:
         self.unselected += other.unselected
@@ -86,15 +72,8 @@ class Tally(msgspec.Struct):
         self.texts += other.texts
         self.missing_times += other.missing_times
         self.files |= other.files
-        self.codes |= other.codes
-        self.measured = other.measured
-        for name, numbers in other.further.items():
-            self.add_further(name, np.array(sorted(numbers)))
         self.eras = [count + more for count, more in zip(self.eras, other.eras, strict=True)]
         self.era_files = other.era_files | self.era_files
-
-    def add_further(self, name: str, numbers: NDArray[np.float64]) -> None:
-        self.further[name] = telling_numbers(np.append(numbers, sorted(self.further.get(name, ()))))
 
 
 class SplitProfile(msgspec.Struct):
@@ -111,8 +90,6 @@ class Findings(msgspec.Struct):
     files: list[FileSplit]
     tally: Tally
     kinds: list[str]
-    doubts: list[Doubt]
-    """The numbers that may be error codes or readings."""
     repeated: int = 0
     """The number of readings that repeat another reading exactly. Events are not compared."""
     repeated_within_files: int = 0
@@ -189,8 +166,7 @@ class InputProfile:
         `points` has the file of each split. They are needed only if the profile `has_suspects`.
         """
         table = self._profile.table
-        kinds = Coded.of([kind for _, kind in self._profile.rows])
-        findings = Findings(self._files, self._tally, sorted(kinds.values), self._doubts(kinds))
+        findings = Findings(self._files, self._tally, sorted({kind for _, kind in self._profile.rows}))
         has_events = any(file.layout and file.layout.shape == "events" for file in self._files)
         findings.has_unordered_events = has_events and bool(turns(table).any())
         findings.has_one_kind_per_device = len({device for device, _ in self._profile.rows}) == len(table)
@@ -201,20 +177,6 @@ class InputProfile:
         if self.has_suspects:
             self._compare(points, findings)
         return findings
-
-    def _doubts(self, kinds: Coded) -> list[Doubt]:
-        table, measured, codes = self._profile.table, self._tally.measured, self._tally.codes
-
-        def left_out(name: str) -> set[float]:
-            return {code.number for code in codes if code.field == name}
-
-        if measured and len(table):
-            doubts = list(doubts_in(table, measured, left_out(measured)))
-        else:
-            doubts = doubts_by_kind(table, kinds, codes)
-        for name, numbers in self._tally.further.items():
-            doubts += doubts_among(sorted(numbers), name, left_out(name))
-        return doubts
 
     def lacking_points(self, points: Sequence[Path], spans: Sequence[Path]) -> list[int]:
         """Return the splits that must be read again, because a span overlaps other readings of its series.

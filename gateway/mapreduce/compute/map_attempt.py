@@ -263,8 +263,6 @@ class MapAttempt:
             for stored, records in self._stored_pieces(split, wanted, uses_value=bool(uses_value)):
                 yield stored.batch, records, ""
             return
-        if profiler:
-            wanted = wanted._replace(code_log=profiler.code_log)
         takes = wanted.selection.takes()
         summarizer = None
         if takes_summaries(grouping):
@@ -468,7 +466,6 @@ class MapAttempt:
             left_out,
             lookups=self._lookups if self._may_read_fields else None,
             encoding=self._job.table.encoding,
-            code_log=profiler.code_log if profiler else None,
             on_lines=self._on_lines,
         )
         if profiler:
@@ -483,9 +480,7 @@ class MapAttempt:
 def profiled(split: FileSplit, profiler: Profiler, left_out: OnSkipped) -> Iterator[AnyRecord]:
     """Read the selected records row by row, and show them to the profiler."""
     for number, file in enumerate(split.files):
-        yield from profiler.selected(
-            records_of_file(file, Selection(), left_out, code_log=profiler.code_log), number
-        )
+        yield from profiler.selected(records_of_file(file, Selection(), left_out), number)
 
 
 def input_obstacle(given: str | FileSplit) -> str:

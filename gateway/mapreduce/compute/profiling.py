@@ -12,7 +12,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from functools import partial
 from itertools import pairwise
 from math import isfinite
 from typing import Any, BinaryIO
@@ -28,13 +27,12 @@ from gateway.mapreduce.compute.findings import ERAS_S, POINT, SPAN, SplitProfile
 from gateway.mapreduce.compute.requests import MapRequest
 from gateway.mapreduce.compute.scratch import Scratch
 from gateway.mapreduce.data.records import Record
-from gateway.mapreduce.inputs.splits import FileSplit, Selection, matcher
+from gateway.mapreduce.inputs.splits import FileSplit
 from gateway.mapreduce.model.grouping import Field, Grouping
 from gateway.mapreduce.model.job import Job
 from gateway.mapreduce.model.query import SEQUENCE, VALUE
 from underlay.data.tables.checking.profile import Coded, Hashes, Profile, hashed, text_hashes
 from underlay.data.tables.layout import Layout
-from underlay.data.tables.parsing.error_codes import CodeLog
 
 RECORDS_MAX = 4096
 """Records are profiled in batches of this size."""
@@ -74,13 +72,7 @@ class Profiler:
         self._counts_sequence = SEQUENCE in operands
         numeric = [column.value for column in grouping.columns if takes_numbers(column.aggregate)]
         self._skips_texts = VALUE in numeric
-        self._further = list(dict.fromkeys(operand.name for operand in numeric if isinstance(operand, Field)))
-        self._measured = ""
-        """The field that is profiled instead of `Record.value`. The job also computes with `_further`."""
-        if self._further and VALUE not in numeric:
-            self._measured = self._further.pop(0)
         self._takes = job.source.takes()
-        self.code_log = CodeLog(partial(_selects, job.source))
         self._points = points
         self._spans = spans
         self._names = [file.name for file in split.files]
@@ -92,7 +84,7 @@ class Profiler:
         self._numbered = np.array([self._compares_sequences(layout) for layout in layouts])
         self._has_no_times = np.array([layout.has_no_times for layout in layouts], bool)
         self._profile = Profile()
-        self._tally = Tally(measured=self._measured)
+        self._tally = Tally()
         self._records: list[Record] = []
         self._files: list[int] = []
         self._era_files: dict[int, int] = {}
@@ -120,10 +112,7 @@ class Profiler:
             return
         self._count(batch)
         points = np.empty(len(batch), POINT)
-        for name in self._further:
-            self._tally.add_further(name, batch.fields[name].numbers)
-        value = batch.fields[self._measured] if self._measured else batch.value
-        points["series"] = self._profile.add(series_of(batch), batch.t_event, value.numbers)
+        points["series"] = self._profile.add(series_of(batch), batch.t_event, batch.value.numbers)
         points["instant"], points["content"], compared = self.identify(batch)
         points["file"] = batch.file
         compared_points = points if compared.all() else points.compress(compared)
@@ -164,7 +153,6 @@ class Profiler:
 
     def finish(self) -> SplitProfile:
         self._flush()
-        self._tally.codes = self.code_log.found
         self._tally.era_files = {era: self._names[file] for era, file in self._era_files.items()}
         return SplitProfile(list(self._profile.rows), self._profile.table.tobytes(), self._tally)
 
@@ -241,11 +229,6 @@ def bits_of(column: Values) -> Hashes:
     hashes_by_code = text_hashes([*column.texts.values, _UNUSUAL])  # the last is for rows without text
     bits[has_no_number] = hashes_by_code[column.texts.codes[has_no_number]]
     return bits
-
-
-def _selects(selection: Selection, device: str, t_event: float) -> bool:
-    takes_device = matcher(selection.device)
-    return selection.since_s <= t_event < selection.until_s and (not takes_device or takes_device(device))
 
 
 def _column(cells: list[Any]) -> Values:

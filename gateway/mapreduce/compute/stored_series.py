@@ -31,7 +31,7 @@ from gateway.observations.readings import JPEG_START, is_event, json_value, valu
 from gateway.observations.validation import UNNUMBERED_MIN
 from underlay.data import meaning
 from underlay.data.meaning import is_one_of, key_of, names_a_source
-from underlay.data.tables.checking.profile import Coded, Profile, outliers
+from underlay.data.tables.checking.profile import Coded, Profile, outliers, sentinels_in
 from underlay.data.tables.checking.units import may_differ_in_unit
 from underlay.wording import abridged_list
 
@@ -259,7 +259,11 @@ def _payload_problems(kind: str, traits: _Traits) -> Iterator[str]:
             "has payloads of plain bytes, which count as readings but give no value; "
             "a payload in quotes is taken for base64"
         )
-    sentinels = [outlier for row in fields.values() for outlier in outliers(row, kind)]
+    sentinels = [
+        outlier
+        for row in fields.values()
+        for outlier in outliers(sentinels_in(row), float(row["low"].min()), float(row["high"].max()), kind)
+    ]
     if sentinels:
         yield f"has the value {sentinels[-1]:g}, which often means no reading; it counts as one"
     guessed = [name for name in fields if meaning.is_guess(kind, name)]

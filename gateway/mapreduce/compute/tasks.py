@@ -116,7 +116,7 @@ def fingerprint_task(request: MapRequest, scratch: Scratch) -> Mapped:
             if input_obstacle(split) or not is_worth_columns(split, scratch):
                 _consume(profiled(split, profiler, _ignore_bad_row))
                 return Mapped(request.output)
-            wanted = Wanted(job.source, profiler.fields, code_log=profiler.code_log)
+            wanted = Wanted(job.source, profiler.fields)
             with connect() as database:
                 for piece in scan(database, [split], wanted, _ignore_bad_row, budget_of(request, job)):
                     profiler.add(piece.batch, piece.unselected)

@@ -37,13 +37,11 @@ from underlay.data.rules import (
     AMBIGUOUS_ZONE,
     DATE_FROM_NAME,
     NON_NUMERIC,
-    SENTINEL_VALUE,
     TIME_COLUMN_GUESSED,
     UTC_ASSUMED,
 )
 from underlay.data.tables.ambiguity import Ambiguous, Choice
 from underlay.data.tables.causes import once_per_cause
-from underlay.data.tables.checking.doubtful_codes import about_doubts, unanswered
 from underlay.data.tables.columns.views import Wanted, columns_read
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.survey import sample_blocks, survey
@@ -86,11 +84,6 @@ def diagnose(
     from_full_check: list[Diagnostic] = []
     if tables:
         from_full_check += check_input(source, result.findings or examine(source, plan.splits()), keep_flag)
-    # Both the sample and the full check can find sentinel values. Report them only once.
-    if any(diagnostic.code == SENTINEL_VALUE.code for diagnostic in from_sample):
-        from_full_check = [
-            diagnostic for diagnostic in from_full_check if diagnostic.code != SENTINEL_VALUE.code
-        ]
     reported = {diagnostic.problem for diagnostic in from_sample}
     return (
         *once_per_cause(from_sample),
@@ -172,7 +165,6 @@ def _about_tables(source: JobSource, tables: Sequence[FileSplit]) -> Iterator[Di
             # A value column that is declared as text needs no warning about words.
             value_is_text = layout.value and layout.value.text and not layout.wide
             surveyed = survey(layout, sample)
-            diagnostics += about_doubts(unanswered(surveyed.doubts, [layout]))
             for diagnostic in surveyed.diagnostics:
                 if value_is_text and diagnostic.code == NON_NUMERIC.code:
                     continue

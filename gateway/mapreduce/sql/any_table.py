@@ -27,6 +27,7 @@ from gateway.mapreduce.inputs.splits import (
     as_bad_file,
     plan_inputs,
 )
+from underlay.data.tables.checking.code_verdicts import with_codes
 from underlay.data.tables.columns.views import Wanted
 from underlay.data.tables.detecting.headers import skip_unit_rows
 from underlay.data.tables.detecting.mixed_zones import MIXED_ZONES
@@ -71,4 +72,6 @@ def _layout_without_roles(path: Path, options: TableOptions) -> Layout:
         layout = note_total_rows(path, layout)
     # The types stay open, so that the cells of all files decide them.
     columns = tuple(Field(name, at, numeric=False) for at, name in enumerate(layout.names))
-    return replace(layout.with_missing(options), columns=columns, timezone=options.timezone)
+    layout = replace(layout.with_missing(options), columns=columns, timezone=options.timezone)
+    with as_bad_file():
+        return with_codes(path, layout, may_drop=True)

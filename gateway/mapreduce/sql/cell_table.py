@@ -87,12 +87,6 @@ class CellTable:
             query = f"SELECT DISTINCT {selection} ORDER BY 1"
         return list(dict.fromkeys(text for (text,) in self._database.execute(query).fetchall()))
 
-    def grouped(self, key: str, figures: list[str]) -> list[tuple[Any, ...]]:
-        """Each value of the expression `key`, with the aggregates `figures` of its rows."""
-        columns = ", ".join([key, *figures])
-        query = f"SELECT {columns} FROM {self._rows_for(columns)} GROUP BY 1 ORDER BY 1"
-        return list(self._database.execute(query).fetchall())
-
     def has(self, cell: str, condition: str) -> bool:
         return bool(self.distinct(cell, condition, rows=1))
 

@@ -12,6 +12,7 @@ DuckDB converts only plainly written cells. The row reader's functions convert t
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from contextlib import suppress
 from functools import cached_property
 
@@ -20,7 +21,7 @@ from msgspec.structs import replace
 from gateway.mapreduce.output.parquet import literal, quoted
 from gateway.mapreduce.sql.cell_table import CellTable, is_present
 from gateway.mapreduce.sql.database import distinct_names
-from gateway.mapreduce.sql.source_codes import SourceCodes
+from gateway.mapreduce.sql.source_codes import without_codes
 from gateway.mapreduce.sql.time_columns import CLOCK, DATE_FORMATS, DAY_LETTERS, keeps_clock_text, time_layout
 from underlay.data import rules
 from underlay.data.tables.columns.column_types import type_of
@@ -41,11 +42,12 @@ def typed_columns(
     layout: Layout,
     options: TableOptions,
     known: dict[int, str] | None = None,
-    codes: SourceCodes | None = None,
+    files: Sequence[Layout] = (),
 ) -> tuple[list[str], list[Diagnostic]]:
     """Return an SQL expression for each column, named by its heading, and the warnings.
 
-    `known` maps column indexes to expressions that the caller has already chosen.
+    `known` maps column indexes to expressions that the caller has already chosen. `files` has the
+    layout of each file in `cells`, for their error codes.
     """
     known = known or {}
     names = distinct_names(name or f"column{at + 1}" for at, name in enumerate(layout.names))
@@ -53,8 +55,8 @@ def typed_columns(
     typed = [known.get(at) or column.typed() for at, column in enumerate(columns)]
     expressions = []
     for at, column in enumerate(columns):
-        if codes and column.has_numbers:  # This needs the column of kinds in its final form.
-            typed[at] = codes.without_codes(cells, layout, at, column.name, typed[at])
+        if column.has_numbers:  # This needs the column of kinds in its final form.
+            typed[at] = without_codes(cells, files, at, typed[at])
         expressions.append(f"{typed[at]} AS {quoted(column.name)}")
     return expressions, [diagnostic for column in columns for diagnostic in column.diagnostics]
 

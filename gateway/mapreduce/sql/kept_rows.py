@@ -77,9 +77,7 @@ class Keeper(Summarizer):
         return self._last_query.kept()
 
     def _new_query(self, chunk: Chunk) -> GroupQuery:
-        self._last_query = _KeepingQuery(
-            self._database, chunk, self._wanted, self._table, seeks_sentinels=self._seeks_sentinels
-        )
+        self._last_query = _KeepingQuery(self._database, chunk, self._wanted, self._table)
         return self._last_query
 
 
@@ -89,10 +87,8 @@ class _KeepingQuery(GroupQuery):
     digits = ()
     """The user's query does its own sums, so the checks need none."""
 
-    def __init__(
-        self, database: Any, chunk: Chunk, wanted: Wanted, table: str, *, seeks_sentinels: bool
-    ) -> None:
-        super().__init__(database, chunk, wanted, None, seeks_sentinels=seeks_sentinels)
+    def __init__(self, database: Any, chunk: Chunk, wanted: Wanted, table: str) -> None:
+        super().__init__(database, chunk, wanted, None)
         self._table = table
         self._rows = ""
         """SQL for the chunk's rows, which stays valid until the user's query has run."""

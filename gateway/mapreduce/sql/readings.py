@@ -70,7 +70,7 @@ def readings_of_files(database: Any, folder: Path, source: JobSource, plan: Inpu
         for n, split in enumerate(splits):
             with profiling(MapRequest(source, split, f"m{n}", fingerprints=True), job, scratch) as profiler:
                 assert profiler is not None
-                wanted = Wanted(job.source, _fields_of_split(split), code_log=profiler.code_log)
+                wanted = Wanted(job.source, _fields_of_split(split))
                 keeper = Keeper(database, wanted, parts.table_names)
                 for piece in scan(database, [split], wanted, bad_rows.add, BUDGET_BYTES, keeper):
                     for summary in piece.summaries:

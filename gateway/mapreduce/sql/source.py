@@ -16,7 +16,6 @@ from gateway.mapreduce.sql.bad_rows import BadRows
 from gateway.mapreduce.sql.cell_table import CellTable, load_cells
 from gateway.mapreduce.sql.column_types import typed_columns
 from gateway.mapreduce.sql.database import distinct_names
-from gateway.mapreduce.sql.source_codes import SourceCodes
 from gateway.mapreduce.sql.time_columns import keeps_clock_text
 from underlay.data import rules
 from underlay.data.tables.causes import once_per_cause
@@ -36,7 +35,6 @@ def source_of_files(
     options: TableOptions,
     selection: Selection,
     casts: dict[str, str],
-    codes: SourceCodes,
     *,
     names_files: bool,
     limit: BadRowsLimit,
@@ -64,7 +62,9 @@ def source_of_files(
         cast_columns = {
             at: casts[name].format(f"c{at}") for at, name in enumerate(layout.names) if name in casts
         }
-        columns, warnings = typed_columns(cells, layout, options, cast_columns, codes)
+        columns, warnings = typed_columns(
+            cells, layout, options, cast_columns, [table.layout for table in tables]
+        )
         if names_files:
             files = ", ".join(literal(table.split.name) for table in tables)
             columns.append(f"[{files}][file + 1] AS {file_column}")
@@ -74,7 +74,7 @@ def source_of_files(
             diagnostics += (replace(warning, subjects=(tables[0].split.name,)) for warning in warnings)
         else:
             of_columns += warnings
-    diagnostics = [*once_per_cause(diagnostics), *of_columns, *codes.diagnostics()]
+    diagnostics = [*once_per_cause(diagnostics), *of_columns]
     diagnostics += task_diagnostics(bad_rows.result(rows))
     database.execute(f"CREATE VIEW source AS {united(selects)}")
     return diagnostics, may_repeat

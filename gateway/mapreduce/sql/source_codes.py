@@ -1,125 +1,80 @@
-"""Applies the rules for error codes to the columns of `source`, and to what a query reads of `readings`."""
+"""Turns the error codes of `source` into NULL, and reports those that a query reads."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections import defaultdict
+from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from gateway.mapreduce.compute.findings import Findings
-from gateway.mapreduce.inputs.splits import AmbiguousFile
+from gateway.mapreduce.inputs.splits import FileSplit, as_bad_file
 from gateway.mapreduce.output.parquet import literal
 from gateway.mapreduce.sql.cell_table import CellTable
 from gateway.mapreduce.sql.usage import QueryUsage
-from underlay.data.tables.checking.doubtful_codes import (
-    Doubt,
-    about_doubts,
-    code_question,
-    doubts_among,
-    unanswered,
-)
-from underlay.data.tables.checking.profile import SENTINELS
-from underlay.data.tables.layout import Field, Layout
+from underlay.data.tables.checking.doubtful_codes import about_codes, ask_about_codes
+from underlay.data.tables.layout import Code, Layout
 from underlay.data.tables.parsing.error_codes import (
-    FoundCode,
-    about_codes,
     codes_of,
-    found_code,
+    field_at,
     has_codes_by_kind,
+    kind_of,
     possible_codes,
 )
 from underlay.diagnostics import Diagnostic
 
 
-class SourceCodes:
-    """Turns the error codes of `source` into NULL, and collects those in the columns that a query reads.
-
-    In an imported table, the import has decided about the fields, so only the other columns are changed.
-    """
-
-    def __init__(self, usage: QueryUsage, *, is_imported: bool = False) -> None:
-        self._usage = usage
-        self._is_imported = is_imported
-        self._found: set[FoundCode] = set()
-        self._doubts: list[Doubt] = []
-
-    def without_codes(self, cells: CellTable, layout: Layout, at: int, name: str, number: str) -> str:
-        """Wrap `number`, the SQL of the column `name`. Raises AmbiguousFile if the query reads a doubt."""
-        roles = (layout.device, layout.kind, layout.sequence, layout.t_gen, *layout.tags, *layout.time)
-        is_named = self._usage.refers_to(name.lower())
-        fields = [field for field in layout.fields if field.at == at]
-        if not layout.drops_codes or at in roles or (self._is_imported and fields):
-            return number
-        field = replace(fields[0] if fields else layout.columns[at], text=False)
-        # A single-precision -999.9 equals the double only by way of its text.
-        value = f"({number})::VARCHAR::DOUBLE" if cells.types[at] == "FLOAT" else f"({number})::DOUBLE"
+def without_codes(cells: CellTable, layouts: Sequence[Layout], at: int, number: str) -> str:
+    """Wrap `number`, the SQL of a column. `layouts` has the layout of each file in `cells`."""
+    # A single-precision -999.9 equals the double only by way of its text.
+    value = f"({number})::VARCHAR::DOUBLE" if cells.types[at] == "FLOAT" else f"({number})::DOUBLE"
+    files_by_condition = defaultdict(list)
+    kinds: dict[int, list[str]] = {}
+    for file, layout in enumerate(layouts):
+        if not possible_codes(layout):
+            continue
+        field = replace(field_at(layout, at), text=False)
+        kind_cell = f"c{layout.kind}::VARCHAR"
         is_by_kind = has_codes_by_kind(layout, field)
-        if not (is_named or is_by_kind or self._usage.may_select_all()):
-            codes = codes_of(layout, field)
-            return cells.null_if(at, _is_one_of(value, sorted(codes)), number) if codes else number
-
-        kind_sql = f"coalesce(c{layout.kind}::VARCHAR, '')" if is_by_kind else "''"
-        conditions = []
-        for kind, sentinels, bounds in _sentinels_by_kind(cells, layout, kind_sql, value):
-            left_out = sorted(codes_of(layout, field, kind).intersection(sentinels))
-            if left_out:
-                conditions.append(f"({kind_sql} = {literal(kind)} AND {_is_one_of(value, left_out)})")
-            is_excluded = is_by_kind and self._usage.excludes(layout.names[layout.kind].lower(), [kind])
-            if is_excluded or not (is_named or self._usage.may_select_all()):
-                continue
-            self._found.update(found_code(layout, field, kind, code) for code in left_out)
-            counted = [*bounds, *(sentinel for sentinel in sentinels if sentinel not in left_out)]
-            doubts = unanswered(doubts_among(counted, kind or _name_of(layout, field), left_out), [layout])
-            if is_named and not self._is_imported:
-                _ask(doubts, layout, self._usage)
-            self._doubts += doubts
-        return cells.null_if(at, " OR ".join(conditions), number) if conditions else number
-
-    def diagnostics(self) -> list[Diagnostic]:
-        return [*about_codes(self._found), *about_doubts(sorted(set(self._doubts)))]
-
-
-def check_readings(findings: Findings | None, usage: QueryUsage) -> None:
-    """Raise AmbiguousFile if a query over `readings` reads values that may be error codes."""
-    if not findings or not usage.refers_to("value"):
-        return
-    layouts = [file.layout for file in findings.files if file.layout]
-    if layouts and all(layout.drops_codes for layout in layouts):
-        doubts = [doubt for doubt in findings.doubts if not usage.excludes("kind", [doubt.name])]
-        _ask(unanswered(doubts, layouts), layouts[0], usage)
-
-
-def _ask(doubts: Sequence[Doubt], layout: Layout, usage: QueryUsage) -> None:
-    """A query that has the number itself, as in `nullif(co2, 999)`, needs no question."""
-    written = {float(digits) for digits in re.findall(r"(?<![\w.])\d+(?:\.\d+)?", usage.query)}
-    unhandled = [doubt for doubt in doubts if abs(doubt.number) not in written]
-    if unhandled:
-        raise AmbiguousFile(*code_question(unhandled, layout))
-
-
-def _sentinels_by_kind(
-    cells: CellTable, layout: Layout, kind: str, value: str
-) -> Iterator[tuple[str, list[float], list[float]]]:
-    """Each kind that has numbers such as -999, those numbers, and the least and greatest of its others."""
-    is_sentinel = _is_one_of(value, [*SENTINELS, *possible_codes(layout)])
-    if not cells.has(value, is_sentinel):
-        return
-    others = f"FILTER (NOT {is_sentinel})"
-    figures = [
-        f"list(DISTINCT {value}) FILTER ({is_sentinel})",
-        f"min({value}) {others}",
-        f"max({value}) {others}",
+        if is_by_kind and layout.kind not in kinds:
+            kinds[layout.kind] = cells.distinct(kind_cell)
+        for kind in kinds[layout.kind] if is_by_kind else [""]:
+            listed = ", ".join(f"'{code!r}'::DOUBLE" for code in sorted(codes_of(layout, field, kind)))
+            if listed:
+                of_kind = f" AND {kind_cell} = {literal(kind)}" if is_by_kind else ""
+                files_by_condition[f"{value} IN ({listed}){of_kind}"].append(file)
+    conditions = [
+        condition if len(files) == len(layouts) else f"{condition} AND file IN {files}"
+        for condition, files in files_by_condition.items()
     ]
-    for name, sentinels, low, high in cells.grouped(kind, figures):
-        if sentinels:
-            yield name, sentinels, [] if low is None else [low, high]
+    return cells.null_if(at, " OR ".join(conditions), number) if conditions else number
 
 
-def _name_of(layout: Layout, field: Field) -> str:
-    return field.name if layout.wide and field in layout.fields else layout.names[field.at]
+def check_query_codes(
+    tables: Sequence[FileSplit], usage: QueryUsage, *, reads_source: bool, reads_readings: bool
+) -> list[Diagnostic]:
+    """Raise AmbiguousFile if the query names a column with a doubtful number.
 
+    A query that has the number itself, as in `nullif(co2, 999)`, needs no question.
+    """
+    layouts = [table.layout for table in tables if table.layout]
+    written = {float(digits) for digits in re.findall(r"(?<![\w.])\d+(?:\.\d+)?", usage.query)}
 
-def _is_one_of(value: str, numbers: Sequence[float]) -> str:
-    listed = ", ".join(f"'{number!r}'::DOUBLE" for number in numbers)
-    return f"{value} IN ({listed})"
+    def is_named(layout: Layout, code: Code) -> bool:
+        kind = kind_of(layout, code)
+        if reads_readings and kind and usage.refers_to("value"):
+            return not usage.excludes("kind", [kind, layout.kind_aliases.get(kind, kind)])
+        if code.kind and usage.excludes(layout.names[layout.kind].lower(), [kind]):
+            return False
+        is_visible = reads_source or not kind
+        return is_visible and usage.refers_to(layout.names[code.at].lower() or f"column{code.at + 1}")
+
+    def is_read(layout: Layout, code: Code) -> bool:
+        changes_rows = reads_readings and layout.wide and not usage.excludes("kind", [kind_of(layout, code)])
+        return changes_rows or usage.may_select_all() or is_named(layout, code)
+
+    with as_bad_file():
+        ask_about_codes(
+            layouts, lambda layout, code: is_named(layout, code) and abs(code.number) not in written
+        )
+    return about_codes(layouts, is_read)

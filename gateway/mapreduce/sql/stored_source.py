@@ -31,7 +31,6 @@ from gateway.mapreduce.sql.database import distinct_names, load_on_disk
 from gateway.mapreduce.sql.export import write_export
 from gateway.mapreduce.sql.plain_rows import create_templates, rebuild_plain
 from gateway.mapreduce.sql.readings import field_columns, readings_of_export
-from gateway.mapreduce.sql.source_codes import SourceCodes
 from gateway.mapreduce.sql.table_choice import LIVE, about_union, create_source, related
 from gateway.mapreduce.sql.usage import QueryUsage
 from gateway.storage.import_records.tables import REMAINDER_KIND, ImportedTable
@@ -94,9 +93,8 @@ def source_of_store(
         if not tables or not usage.fails_to_bind(database):
             return [], about_union(list(groups))
     uncertain_rows = _rebuild(database, folder, exported, tables, usage)
-    codes = SourceCodes(usage, is_imported=True)
     selects = {
-        name: [_rows(database, number, tables[number], usage, codes) for number in numbers]
+        name: [_rows(database, number, tables[number], usage) for number in numbers]
         for name, numbers in groups.items()
     }
     if len(database.table("other_records")) or not tables:
@@ -108,7 +106,7 @@ def source_of_store(
         if is_chosen and _reads_several_values(usage, tables[number]):
             raise InputError(row.uncertainty())
     described = [_described(name, [tables[number] for number in groups.get(name, ())]) for name in chosen]
-    return described, [*warnings, *codes.diagnostics()]
+    return described, warnings
 
 
 def _described(name: str, tables: list[ImportedTable]) -> str:
@@ -151,10 +149,10 @@ def _records(database: Any, records: str, timezone: str) -> str:
     return cells.select(columns)
 
 
-def _rows(database: Any, number: int, table: ImportedTable, usage: QueryUsage, codes: SourceCodes) -> str:
+def _rows(database: Any, number: int, table: ImportedTable, usage: QueryUsage) -> str:
     """Select the rows of an imported table."""
     cells = CellTable(database, f"source_cells{number}")
-    columns, _ = typed_columns(cells, table.layout, table.options, _time_column(table), codes)
+    columns, _ = typed_columns(cells, table.layout, table.options, _time_column(table), [table.layout])
     return cells.select([*columns, *_added_columns(table, usage)])
 
 

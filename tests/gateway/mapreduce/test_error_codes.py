@@ -1,7 +1,8 @@
-"""Sure error codes are no values on every route, and a doubtful number stops what depends on it."""
+"""The values of its column decide whether a number is an error code, alike on every route."""
 
 from pathlib import Path
 
+import duckdb
 import msgspec
 import pytest
 
@@ -15,8 +16,11 @@ from gateway.mapreduce.model.job import JobSource, with_table
 from tests.gateway.imports.client.list_store import Store, answer, written
 from tests.gateway.mapreduce.scene import IMPORT
 from underlay.data.tables.ambiguity import Ambiguous
+from underlay.data.tables.checking.code_search import matching_lines
+from underlay.data.tables.checking.profile import SENTINELS
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.schema_saving import common_schema
+from underlay.data.tables.selection import layouts_for
 from underlay.data.tables.series import layout_of
 from underlay.errors import InputError
 
@@ -90,7 +94,10 @@ def mean_and_codes(route, kind, column, **options):
         (wide, "temperature", "temperature", "-9999"),
         (wide, "temperature", "Temperature (°C)", "-127.00"),
         (wide, "rain", "rain", "-999.9"),
+        (wide, "power", "power", "-9999"),
+        (wide, "rain", "rain", "-9.999e3"),
         (long, "temperature", "value", "-127"),
+        (long, "power", "value", "-999"),
     ],
 )
 def test_a_sure_code_is_no_value_unless_it_is_kept(route, table, kind, column, code):
@@ -113,6 +120,8 @@ def test_a_code_far_into_a_large_file_is_found(route):
         (wide, "power", [-20_000, -9999, 20_000, -1]),
         (long, "power", [-1200, -999, 3000, -1]),
         (wide, "elevation", [-1200, -999, 3000, -1]),
+        (wide, "az", [-1003, -999, -997, -1001]),
+        (long, "flow", [-9999, -20_000, 20_000, 3]),
         (wide, "signal", [-120, -127, -90, -100]),
         (wide, "co2", [420, 999, 1400, 801]),
     ],
@@ -125,7 +134,13 @@ def test_a_number_among_its_like_is_a_reading(route, table, kind, cells):
 @pytest.mark.parametrize("route", ROUTES)
 @pytest.mark.parametrize(
     ("kind", "cells"),
-    [("co2", [999, 420, 430, 440]), ("power", [-200, 420, 30, 450]), ("flow", [-9999, -20_000, 20_000, 3])],
+    [
+        ("co2", [999, 420, 430, 440]),
+        ("power", [-200, 420, 30, 450]),
+        ("current", [-999, -448, 20, 3]),
+        ("flow", [-9999, -999.95, 20, 3]),
+        ("temperature", [85, 10, 12, 14]),
+    ],
 )
 def test_a_doubtful_number_stops_and_each_answer_works(route, kind, cells):
     written(wide(kind, cells))
@@ -177,11 +192,81 @@ def test_a_query_that_handles_or_only_lists_a_doubtful_number_runs(query):
     assert "sentinel-value" in [diagnostic.code for diagnostic in sql(query).diagnostics]
 
 
-def test_a_schema_follows_the_rule_and_saves_what_is_kept():
-    path = Path(written(wide("rain", [1, -999, 2])))
-    for options, mean in ((TableOptions(), 1.5), (TableOptions(not_missing=(-999,)), -332)):
-        schema = common_schema({path: layout_of(path, options)}, options).toml()
-        assert mean_and_codes(job_by_row, "rain", "rain", schema=schema)[0] == mean
+@pytest.mark.parametrize("route", ROUTES)
+@pytest.mark.parametrize(("cells", "mean"), [([1013, -9999, 1015], 1014), ([-999, -9999, -99.8, -0.2], -50)])
+def test_only_other_values_below_a_tenth_count(route, cells, mean):
+    written(wide("level", cells))
+    assert mean_and_codes(route, "level", "level") == (mean, ["error-code"])
+
+
+@pytest.mark.parametrize("route", ROUTES)
+def test_a_value_far_from_the_code_in_a_large_file_makes_it_a_number(route):
+    written(wide("level", [-999, *[0] * 39_998, -3001]))
+    assert mean_and_codes(route, "level", "level") == (pytest.approx(-0.1), [])
+
+
+@pytest.mark.parametrize("table", ["source", "readings"])
+def test_each_file_has_its_own_verdict_whatever_is_selected(table):
+    paths = [written(wide("value", [-2000, -999, 1]), "a.csv"), written(wide("value", [5, -999, 2]), "b.csv")]
+    outcome = job_sql.run_sql(
+        f"select sum(value) from {table}", paths, TableOptions(), since=str(START_S + 1)
+    )
+    assert outcome.result.table().rows == ((-996,),)
+
+
+@pytest.mark.parametrize("suffix", ["parquet", "jsonl", "json", "csv.gz"])
+@pytest.mark.parametrize("table", ["source", "readings"])
+def test_codes_are_found_in_other_formats(suffix, table):
+    rows = f"select {START_S} + n as time, if(n = 20_000, -999.9, 2)::float as value from range(30_000) t(n)"
+    if "json" in suffix:
+        rows = rows.replace("float", "double")
+    options = {"jsonl": "(format json)", "json": "(format json, array true)"}.get(suffix, "")
+    duckdb.sql(f"copy ({rows}) to 'a.{suffix}' {options}")
+    outcome = job_sql.run_sql(
+        f"select count(value), min(value) from {table}", [f"a.{suffix}"], TableOptions()
+    )
+    assert outcome.result.table().rows == ((29_999, 2),)
+
+
+@pytest.mark.parametrize("number", SENTINELS)
+def test_the_search_finds_each_sentinel(number):
+    spellings = [f"{number}", f"{number:.3f}", f"{number}".replace(".", ",").replace("-", "−")]
+    if number < 0:
+        spellings += [f"{number:,}", f"{number:E}"]
+    lines = [f"2025-01-27;{cell};1\n".encode() for cell in spellings]
+    assert len(matching_lines(b"".join([*lines, b"2025-01-27;21.85;-12\n"]))) == len(lines)
+
+
+def saved_schema(*paths, **options):
+    options = TableOptions(**options)
+    paths = list(map(Path, paths))
+    return common_schema(dict(zip(paths, layouts_for(paths, options), strict=True)), options)
+
+
+@pytest.mark.parametrize("route", ROUTES)
+def test_a_saved_schema_names_the_codes_that_it_leaves_out(route):
+    written(wide("Rain (mm),flow", ["1,-999", "-999,-2000", "2,5"]))
+    schema = saved_schema("a.csv")
+    assert (schema.missing, schema.not_missing) == (("rain=-999",), ())
+    assert mean_and_codes(route, "rain", "Rain (mm)", schema=schema.toml()) == (1.5, [])
+    assert mean_and_codes(route, "flow", "flow", schema=schema.toml()) == (-998, [])
+    keeping = saved_schema("a.csv", not_missing=(-999,)).toml()
+    assert mean_and_codes(route, "rain", "Rain (mm)", schema=keeping) == (-332, [])
+
+
+@pytest.mark.parametrize("route", ROUTES)
+def test_a_code_that_the_schema_does_not_name_stops(route):
+    schema = saved_schema(written(wide("rain", [1, 2]))).toml()
+    written(wide("rain", [1, -9999, 2]))
+    with pytest.raises(Ambiguous, match="-9999 in 'rain'") as raised:
+        route("rain", "rain", schema=schema)
+    missing = raised.value.choices[0].options.missing
+    assert mean_and_codes(route, "rain", "rain", schema=schema, missing=missing) == (1.5, [])
+
+
+def test_a_schema_does_not_name_a_code_that_is_a_number_in_one_of_its_files():
+    paths = written(wide("flow", [1, -999])), written(wide("flow", [-2000, -999]), "b.csv")
+    assert saved_schema(*paths).missing == ()
 
 
 @pytest.mark.parametrize("route", ROUTES)

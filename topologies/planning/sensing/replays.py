@@ -19,7 +19,7 @@ from topologies.spec.model import SensorSettings
 from topologies.spec.validation.sensor_rules import plain_name
 from underlay.data.meaning import STATES
 from underlay.data.rules import DATA_SKIPPED
-from underlay.data.tables.ambiguity import Ambiguous
+from underlay.data.tables.layout import Code, Layout
 from underlay.data.tables.options import TableOptions, as_spec_keys
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError, unknown
@@ -162,13 +162,13 @@ def _replay(packed: bytes, file: str, table: ReplayedTable) -> Replay:
     selected = _selected(contents, wanted)
     unasked = _unasked_states(selected, states, recording.options)
     replayed_kinds = {one_series.kind for _, one_series in selected}
-    from underlay.data.tables.checking import doubtful_codes  # It loads NumPy.
+    from underlay.data.tables.checking.doubtful_codes import about_codes, ask_about_codes
+    from underlay.data.tables.parsing.error_codes import kind_of
 
-    doubts = doubtful_codes.unanswered(
-        (each for each in contents.doubts if each.name in replayed_kinds), [layout]
-    )
-    if doubts:
-        raise Ambiguous(*doubtful_codes.code_question(doubts, layout))
+    def is_replayed(layout: Layout, code: Code) -> bool:
+        return kind_of(layout, code) in replayed_kinds
+
+    ask_about_codes([layout], is_replayed)
     series: dict[str, list[RecordedSeries]] = {}
     lengths = []
     for kind, one_series in selected:
@@ -186,7 +186,12 @@ def _replay(packed: bytes, file: str, table: ReplayedTable) -> Replay:
         if other != one_series.kind:
             problem = f"the kinds {other!r} and {one_series.kind!r} would both be {kind!r}"
             raise InputError(problem, hint="rename one")
-    problems = [*layout.diagnostics, *contents.diagnostics, *contents.duplicates()]
+    problems = [
+        *layout.diagnostics,
+        *contents.diagnostics,
+        *contents.duplicates(),
+        *about_codes([layout], is_replayed),
+    ]
     if contents.left_out:
         problems.append(
             DATA_SKIPPED(f"{counted(contents.left_out, 'row')} skipped, such as {contents.examples[0]}")

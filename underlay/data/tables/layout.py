@@ -6,7 +6,7 @@ In a *wide* table, each column of numbers is a kind of reading. In a *long* one,
 
 from __future__ import annotations
 
-from typing import Literal
+from typing import Literal, NamedTuple
 
 import msgspec
 
@@ -17,6 +17,7 @@ from underlay.diagnostics import Diagnostic, Rule
 
 Container = Literal["text", "json", "jsonl", "workbook", "parquet"]
 Shape = Literal["readings", "events"]
+Verdict = Literal["dropped", "doubtful", "amid"]
 
 
 class Field(msgspec.Struct, frozen=True, array_like=True):
@@ -39,6 +40,16 @@ class SkipRule(msgspec.Struct, frozen=True, array_like=True):
     cell: str
     applies: bool = False
     """Whether readers follow the rule in this file. `skipped_rows` decides that."""
+
+
+class Code(NamedTuple):
+    """A number such as -9999 in a column. Readers take it for a value unless it is `dropped`."""
+
+    at: int
+    kind: str
+    """The kind, if the column holds the values of several."""
+    number: float
+    verdict: Verdict
 
 
 class Layout(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -156,11 +167,11 @@ class Layout(msgspec.Struct, frozen=True, omit_defaults=True):
     """
     has_no_times: bool = False
     """Whether the time is missing in every row. It is set only for a job that does not read times."""
-    drops_codes: bool = False
-    """Whether error codes are no values (`error_codes`). They are values in imports before 0.11.0."""
     not_missing: tuple[str, ...] = ()
-    coded_times_s: dict[str, frozenset[float]] = {}
-    """By device, the times whose rows keep their error codes, as the store has them."""
+    codes: tuple[Code, ...] = ()
+    """The error codes and the doubtful numbers of this file. See `code_verdicts`."""
+    stored_codes: dict[str, dict[float, tuple[Code, ...]]] = {}
+    """By device and time, the verdicts that override `codes`, because the store has the row already."""
     partial_zone: str = ""
     """A zone other than UTC that some times have, while others have none. See `mixed_zones`."""
 
@@ -170,12 +181,11 @@ class Layout(msgspec.Struct, frozen=True, omit_defaults=True):
             self,
             missing=tuple(map(str, options.missing)),
             not_missing=tuple(map(str, options.not_missing)),
-            drops_codes=not self.has_payloads,
         )
 
     def keeping_codes(self) -> Layout:
         """A copy whose readers take error codes for numbers."""
-        return msgspec.structs.replace(self, drops_codes=False)
+        return msgspec.structs.replace(self, codes=(), stored_codes={}, not_missing=self.missing)
 
     def noting(self, *found: Diagnostic, replacing: Rule | None = None) -> Layout:
         """A copy with further diagnostics, and without the earlier ones of the rule `replacing`."""

@@ -21,7 +21,6 @@ from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.opening.blocks import Block, blocks, count_lines, rough_line_count
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.parsing.cells import is_marker, value_parser
-from underlay.data.tables.parsing.error_codes import CodeLog
 from underlay.data.tables.parsing.rows import Reading, readings
 from underlay.data.tables.selection import layouts_for, recorded_layout
 from underlay.data.tables.survey import describe
@@ -88,10 +87,9 @@ class TableContents:
         self._path = path
         self.layout = layout
         self.states: set[tuple[str, str]] = set()
-        self._code_log = CodeLog()
         self._series: dict[tuple[str, str], tuple[Floats, Floats]] = {}
         self._points: dict[tuple[str, str], list[tuple[float, float]]] = {}
-        self.survey = describe(self._readings, codes=self._code_log.found, on_series=self._keep)
+        self.survey = describe(self._readings, on_series=self._keep)
 
     def points(self, kind: str, device: str) -> list[tuple[float, float]]:
         """The times and values of a series, in the order of time."""
@@ -135,7 +133,6 @@ class TableContents:
             self._announced_blocks(),
             Reading,
             lambda line, why: on_bad(f"line {line}", why),
-            code_log=self._code_log,
         )
         if _has_times(self.layout):
             return rows

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from pathlib import Path
 
 from msgspec.structs import replace
@@ -15,6 +16,7 @@ from underlay.data.tables.detecting.partial_schemas import fits, matched
 from underlay.data.tables.detecting.schema_layouts import schema_of
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import TableOptions
+from underlay.data.tables.parsing.error_codes import option_word
 from underlay.data.tables.parsing.times import PER_SECOND
 from underlay.data.tables.schema import OPTIONAL_ROLES, Column, Schema, stated
 from underlay.data.tables.series import layouts_of
@@ -66,8 +68,17 @@ def common_schema(files: dict[Path, Layout], options: TableOptions) -> Schema:
         except InputError as error:
             problems.append(f"the schema of {source} is not saved: {error.file}: {error.problem}")
         else:
-            return schema
+            return replace(schema, missing=(*schema.missing, *_dropped_codes(files)))
     raise InputError(problems[0], hint="save one schema for each kind of file")
+
+
+def _dropped_codes(files: dict[Path, Layout]) -> list[str]:
+    """The words for `missing` that leave out the files' error codes, unless a file has one as a number."""
+    verdicts = defaultdict(set)
+    for layout in files.values():
+        for code in layout.codes:
+            verdicts[option_word(layout, code)].add(code.verdict)
+    return [word for word in verdicts if verdicts[word] == {"dropped"}]
 
 
 def for_later_files(schema: Schema) -> Schema:

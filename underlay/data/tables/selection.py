@@ -10,12 +10,14 @@ column names devices. A job stops at those that affect its result, and selects f
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 from pathlib import Path
 
 from msgspec.structs import replace
 
 from underlay.data.tables import job_names
 from underlay.data.tables.ambiguity import Ambiguous, Question
+from underlay.data.tables.checking.code_verdicts import with_codes
 from underlay.data.tables.checking.file_rules import apart
 from underlay.data.tables.columns.column_types import no_numbers_error
 from underlay.data.tables.columns.event_logs import EVENT_KIND
@@ -91,6 +93,8 @@ def layouts_for(
             with blaming(path):
                 raise no_numbers_error(layout.names, zip(*first_rows(path, layout), strict=False))
         layouts.append(with_spellings(replace(layout, questions=()), wanted))
+    may_drop = not options.schema or wanted.has_remembered_schema
+    layouts = list(each_file(partial(with_codes, may_drop=may_drop, computed=wanted.numbers), paths, layouts))
     return in_one_unit(paths, apart(paths, layouts, options, missed), options, wanted)
 
 

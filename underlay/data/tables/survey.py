@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from array import array
 from collections import Counter, defaultdict
-from collections.abc import Callable, Collection, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from itertools import islice
 from math import inf
 from pathlib import Path
@@ -15,7 +15,6 @@ import msgspec
 import numpy as np
 
 from underlay.data import rules
-from underlay.data.tables.checking.doubtful_codes import Doubt, doubts_by_kind
 from underlay.data.tables.checking.profile import (
     Coded,
     Floats,
@@ -27,7 +26,6 @@ from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.blocks import BLOCK_BYTES, Block, blocks
 from underlay.data.tables.opening.per_file import reads_file
 from underlay.data.tables.parsing.cells import QUANTITY
-from underlay.data.tables.parsing.error_codes import FoundCode, about_codes
 from underlay.data.tables.parsing.rows import Reading, readings
 from underlay.diagnostics import Diagnostic
 from underlay.wording import counted
@@ -99,8 +97,6 @@ class Survey(msgspec.Struct, frozen=True):
     """The first rows that are left out, with the reasons."""
     diagnostics: list[Diagnostic]
     events: Events | None = None
-    doubts: list[Doubt] = []
-    """The numbers that may be error codes or readings."""
 
     def duplicates(self) -> Iterator[Diagnostic]:
         """Warn about readings that have the same time as another one of their series."""
@@ -128,12 +124,10 @@ def survey(layout: Layout, found: Iterable[Block]) -> Survey:
 def describe(
     read: Read,
     read_events: Read = lambda _: (),
-    codes: Collection[FoundCode] = (),
     on_series: Callable[[str, str, Floats, Floats], None] = lambda *_: None,
 ) -> Survey:
     """Describe readings and events. It needs 16 bytes of memory for each reading.
 
-    `codes` has the error codes that the readers have left out, once they have ended.
     `on_series` gets the device, kind, times and values of each series, in the order of reading.
     """
     # Each series' array has times and values in turn.
@@ -177,9 +171,8 @@ def describe(
         texts=counts["texts"],
         left_out=counts["left out"],
         examples=examples,
-        diagnostics=[*warnings, *about_codes(codes)],
+        diagnostics=warnings,
         events=events,
-        doubts=doubts_by_kind(profile.table, Coded.of([kind for _, kind in profile.rows]), codes),
     )
 
 

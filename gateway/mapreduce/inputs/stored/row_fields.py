@@ -12,7 +12,6 @@ from gateway.mapreduce.inputs.stored.lookups import Lookups
 from underlay.data.tables.columns.views import column_called
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.parsing.cells import EMPTY_CELLS, value_parser
-from underlay.data.tables.parsing.error_codes import CodeLog
 
 _NO_COLUMNS = ("", "value", EMPTY_CELLS)
 """These names have a meaning of their own in a record."""
@@ -23,16 +22,14 @@ _Cells = list[str] | Callable[[Field], Any]
 class Columns:
     """Finds and parses the columns of one table. `viewed` is its layout as the job reads it."""
 
-    def __init__(
-        self, layout: Layout, viewed: Layout, lookups: Lookups, code_log: CodeLog | None = None
-    ) -> None:
+    def __init__(self, layout: Layout, viewed: Layout, lookups: Lookups) -> None:
         self._layout = layout
         self._viewed = viewed
         self.lookups = lookups
         self._deciding = lookups.deciding_attributes(viewed)
         self._watching: Callable[[type], type[Record]] = lru_cache(self._subclass)
         self._called = lru_cache(maxsize=1024)(self._find)
-        self.parser = lru_cache(maxsize=1024)(lambda field: value_parser(layout, field, code_log=code_log))
+        self.parser = lru_cache(maxsize=1024)(lambda field: value_parser(layout, field))
 
     def called(self, name: object) -> Field | None:
         """The column for a name that a record's fields lack."""

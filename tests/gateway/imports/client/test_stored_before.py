@@ -16,7 +16,6 @@ from underlay.data.tables import selection
 from underlay.data.tables.ambiguity import Ambiguous
 from underlay.data.tables.columns import roles
 from underlay.data.tables.detecting.mixed_zones import ZoneSearch
-from underlay.data.tables.layout import Layout
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow]
 
@@ -62,17 +61,38 @@ def hours_with_codes(service):
     return sorted((row["t_event"] - START_S) / 3600 for row in coded)
 
 
+TABLES = [
+    ("temperature,note", "{},dry"),
+    ("Temp (°F)", "{}"),
+    ("kind,value", "temperature,{}"),
+    ("kind,value,depth", "temperature,20,{}"),
+    ("Common name,Confidence,Lat", "Wren,0.5,{}"),
+]
+
+
+@pytest.mark.parametrize(("heading", "cells"), TABLES)
+def test_a_growing_file_keeps_the_rows_that_are_stored_without_a_code(
+    service, load, monkeypatch, heading, cells
+):
+    monkeypatch.setattr(usual_rows, "FILE_BYTES_MIN", 0)
+    values = [50, -9999, 52, -20_000, -9999, 55]
+    rows = {hour: cells.format(value) for hour, value in enumerate(values)}
+    load(written("a.csv", heading, dict(list(rows.items())[:3])))
+    assert load(written("a.csv", heading, rows)) > 0
+    assert load("a.csv") == 0
+    assert hours_with_codes(service) == [4]
+    instants = [(row["kind"], row["t_event"]) for row in stored_rows(service)]
+    assert len(instants) == len(set(instants))
+
+
+def test_a_later_file_without_a_schema_follows_the_rule(service, load):
+    load(written("a.csv", "level", {0: 1, 1: 2}))
+    load(written("b.csv", "level", {2: 1, 3: -9999}))
+    assert hours_with_codes(service) == []
+
+
 @pytest.mark.parametrize("by_column", [False, True])
-@pytest.mark.parametrize(
-    ("heading", "cells"),
-    [
-        ("temperature,note", "{},dry"),
-        ("Temp (°F)", "{}"),
-        ("kind,value", "temperature,{}"),
-        ("kind,value,depth", "temperature,20,{}"),
-        ("Common name,Confidence,Lat", "Wren,0.5,{}"),
-    ],
-)
+@pytest.mark.parametrize(("heading", "cells"), TABLES)
 def test_only_rows_that_are_stored_with_a_code_keep_it(service, load, monkeypatch, heading, cells, by_column):
     if by_column:
         monkeypatch.setattr(usual_rows, "FILE_BYTES_MIN", 0)
@@ -84,7 +104,7 @@ def test_only_rows_that_are_stored_with_a_code_keep_it(service, load, monkeypatc
 
     old = [file("a.csv", 0, 1, 2), file("c.csv", 6, 7, 8)]
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(Layout, "with_missing", lambda layout, _: layout)  # as before 0.11.0
+        patch.setattr(selection, "with_codes", lambda _, layout, **__: layout)  # as before 0.11.0
         load(*old)
     assert load(*old) == 0
     assert load(file("b.csv", 3, 4, 5)) > 0

@@ -2,7 +2,6 @@
 
 from math import inf, ldexp
 from random import Random
-from unittest.mock import Mock
 
 import pytest
 from msgspec.structs import replace
@@ -182,15 +181,6 @@ def test_local_times_stay_except_in_the_repeated_hour(clock, compare, tmp_path):
 def test_a_group_across_a_bound_or_a_window_is_divided(query, compare, tmp_path, monkeypatch):
     monkeypatch.setattr(summary, "_interval_s", lambda _: 3600)
     compare([table(tmp_path / "a.csv", hours(*range(-1, 6)))], query)
-
-
-@pytest.mark.parametrize(("value", "searches"), [(20, 0), (-999, 2)])
-def test_the_search_for_sentinels_starts_at_the_first_one(value, searches, compare, tmp_path, monkeypatch):
-    monkeypatch.setattr(summary, "_sentinel_bit", Mock(wraps=summary._sentinel_bit))
-    tables = [hours(0), [*hours(1), ["a", START_S + 7000, value]], hours(2)]
-    files = [table(tmp_path / f"{n}.csv", rows) for n, rows in enumerate(tables)]
-    assert compare([group(files)], budget_bytes=100) == (31, [])
-    assert summary._sentinel_bit.call_count == searches, "the search is slow: run it only where needed"
 
 
 def test_summaries_resume_after_a_file_in_random_order(compare, tmp_path, monkeypatch):

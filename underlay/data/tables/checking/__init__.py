@@ -5,5 +5,5 @@
 - Which files or sheets are one device? `dated_files` and `sheet_devices`, using `time_spans` and `agreement`.
 - Could a column name the devices that are named after files? `file_devices`.
 - Have quotes joined rows? `stray_quotes`. Are units mixed? `units`.
-- Is a number an error code or a reading? `doubtful_codes`.
+- Is a number an error code or a reading? `code_search`, `code_verdicts` and `doubtful_codes`.
 """

@@ -119,16 +119,16 @@ class Profile:
         return rows
 
     def add_groups(self, series: Coded, figures: Mapping[str, NDArray[Any]]) -> Indexes:
-        """Like `add`, for groups without a shared instant. `figures` lacks the columns about order."""
+        """Like `add`, for groups without a shared instant. `figures` has their sizes and times."""
         rows: Indexes = self._rows_of(series.values)[series.codes]
         order = np.lexsort((figures["first_s"], rows))
         present, starts = np.unique(rows[order], return_index=True)
-        columns = {name: figures[name][order] for name in _COLUMNS if name not in ("suspect", "directions")}
+        columns = {name: figures[name][order] for name in ("readings", "first_s", "last_s")}
         # A group is suspect if it starts no later than the previous group of its series ends.
         columns["suspect"] = columns["first_s"] <= np.roll(columns["last_s"], 1)
         columns["suspect"][starts] = False
         columns["directions"] = columns["suspect"] * np.uint8(_FORWARD | _BACK)
-        batch = np.zeros(len(present), ROW)
+        batch = _EMPTY.repeat(len(present))
         for name, column in columns.items():
             merge, _ = _COLUMNS[name]
             batch[name] = merge.reduceat(column, starts)
@@ -185,11 +185,9 @@ def _extract_sentinels(numbers: Floats) -> NDArray[np.uint32]:
     return bits
 
 
-def outliers(table: NDArray[Any], kind: str) -> list[float]:
-    """The sentinels in a profile's rows that lie far from other values, or are the only negative ones."""
-    present = sentinels_in(table)
-    low = float(table["low"].min())
-    high = float(table["high"].max())
+def outliers(sentinels: Iterable[float], low: float, high: float, kind: str) -> list[float]:
+    """The sentinels that lie far from the range of the other values, or are the only negative ones."""
+    present = list(sentinels)
     outlying: list[float] = []
     if _RESET_CELSIUS in present:
         present.remove(_RESET_CELSIUS)

@@ -86,6 +86,8 @@ class Wanted(msgspec.Struct, frozen=True):
     """Whether it reads no values beyond the kinds and columns that are named here."""
     stored_kinds: tuple[tuple[str, Field], ...] = ()
     """For an import: headings, with the kinds that earlier imports gave them. See `spellings`."""
+    has_remembered_schema: bool = False
+    """For an import: whether its schema comes from an earlier import, and not from the user."""
 
 
 EVERYTHING = Wanted()

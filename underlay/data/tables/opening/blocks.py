@@ -52,7 +52,7 @@ def blocks(
             raw_blocks = _parquet_part(path, layout, start, end, size_bytes)
         case "jsonl":
             lines = text_blocks(path, layout, start, end, line, size_bytes)
-            raw_blocks = (_of_json_lines(layout, block) for block in lines)
+            raw_blocks = (of_json_lines(layout, block) for block in lines)
         case _:
             rows = (map(row.get, layout.names) for row in json_objects(path, layout))
             raw_blocks = _numbered_by_row(_delimited(rows, line, size_bytes), line)
@@ -207,7 +207,8 @@ def _parquet_part(path: Path, layout: Layout, start: int, end: int, size_bytes: 
         yield from parquet_blocks(rows, size_bytes)
 
 
-def _of_json_lines(layout: Layout, block: Block) -> Block:
+def of_json_lines(layout: Layout, block: Block) -> Block:
+    """Convert JSON lines to delimited text."""
     first, data = block
     text = plain_text(data, layout)
     if text:

@@ -11,7 +11,7 @@ from math import inf
 from underlay.data.tables.ambiguity import Ambiguous, Choice
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.options import TableOptions
-from underlay.data.tables.parsing.error_codes import CodeLog, codes_of, found_code
+from underlay.data.tables.parsing.error_codes import codes_of
 
 Value = int | float | str | None
 
@@ -81,26 +81,18 @@ def number_of(cell: str, decimal: str = ".") -> int | float:
     return float(text.replace(",", "."))
 
 
-def value_parser(
-    layout: Layout, field: Field, kind: str = "", code_log: CodeLog | None = None
-) -> Callable[[str], Value]:
+def value_parser(layout: Layout, field: Field, kind: str = "") -> Callable[[str], Value]:
     """Return the converter of a field's cells. It gives None for a missing value and keeps other text.
 
-    `kind` is the rows' kind if a column names it. `code_log` gets each error code.
+    `kind` is the rows' kind if a column names it.
     """
     decimal, numeric = layout.decimal, field.numeric
     missing_words = {"", *(word.casefold() for word in layout.missing)}
-    codes = codes_of(layout, field, kind)
-    missing_numbers = set(codes)
+    missing_numbers = codes_of(layout, field, kind)
     for word in layout.missing:
         with suppress(ValueError):
             missing_numbers.add(number_of(word))
     missing_max = max((number for number in missing_numbers if number >= -inf), default=-inf)  # not NaN
-
-    def leave_out(number: float) -> Value:
-        if code_log and number in codes:
-            code_log.found.add(found_code(layout, field, kind, number))
-        return None
 
     def parse_unusual(cell: str) -> Value:
         text = name_of(cell)
@@ -109,7 +101,7 @@ def value_parser(
         if numeric and not field.text:
             with suppress(ValueError):
                 number = number_of(text.removesuffix(field.unit), decimal)
-                return leave_out(number) if number in missing_numbers else number
+                return None if number in missing_numbers else number
         return text
 
     def parse(cell: str) -> Value:
@@ -128,7 +120,7 @@ def value_parser(
         if len(cell) >= LONG_DIGITS and may_identify(layout, field) and _exceeds_int64(number):
             return cell.strip()  # such as a SIM's number, which neither a key nor SQL could hold
         if number <= missing_max and number in missing_numbers:  # comparing is faster than hashing
-            return leave_out(number)
+            return None
         return number
 
     return parse_unusual if field.text else parse

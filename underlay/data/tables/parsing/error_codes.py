@@ -1,24 +1,18 @@
-"""Decides which numbers of a column are error codes, and so no values.
+"""Tells readers which numbers of a column are no values.
 
-The rule needs only the cell and the names of its column, so that every part of every file is read alike:
--9999 and its like are error codes, and -127 is one in a temperature. A column of power, money, elevations or
-coordinates has none. `checking.doubtful_codes` asks about the numbers that this rule may have misjudged.
+Those are the numbers that `missing` gives with a name, and the error codes that `checking.code_verdicts` has
+found in the file.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
-from functools import lru_cache
 from math import isfinite
-from typing import NamedTuple
 
-from underlay.data import rules
 from underlay.data.meaning import base_unit, key_of, unit_name
-from underlay.data.tables.layout import Field, Layout
-from underlay.diagnostics import Diagnostic
-from underlay.wording import abridged_list
+from underlay.data.tables.layout import Code, Field, Layout
 
 GENERAL_CODES = (
     -999999,
@@ -36,58 +30,81 @@ GENERAL_CODES = (
 )
 DISCONNECTED_CELSIUS = -127
 """What the usual library of the DS18B20 returns if the sensor does not answer."""
+CODES = frozenset({*GENERAL_CODES, DISCONNECTED_CELSIUS})
 _TEMPERATURE = re.compile(r"(?<!at)temp(?![ol])|celsius|ds18|°[cf]|[℃℉]", re.IGNORECASE)
-_SIGNED_WORDS = (
-    "power energy watts? grid export balance amount price costs? profit revenue eur usd gbp chf "
-    "elev(ation)? alt(itude)? x y z easting northing"
-)
-_SIGNED = re.compile(rf"(?<![a-z])({_SIGNED_WORDS.replace(' ', '|')})(?![a-z])|[€$£]")
-"""Matches the name or the unit of a quantity that really reaches numbers such as -999."""
 _BRACKETS = re.compile(r"[(\[].*")
 CAMEL_HUMP = re.compile(r"(?<=[a-z])(?=[A-Z])")
 
 
-class FoundCode(NamedTuple):
-    """An error code that a reader has left out."""
-
-    heading: str
-    field: str
-    kind: str
-    """The kind of the records whose value it is. It is empty in any other field."""
-    number: float
+def codes_for(names: tuple[str, ...], unit: str) -> frozenset[float]:
+    """The numbers that can be error codes in a column with these names."""
+    if base_unit(unit_name(unit)) == "°C" or _TEMPERATURE.search(" ".join((*names, unit))):
+        return CODES
+    return CODES - {DISCONNECTED_CELSIUS}
 
 
-class CodeLog:
-    """Collects the error codes that readers leave out of the rows with a selected device and time."""
-
-    def __init__(self, selects: Callable[[str, float], bool] = lambda device, t_event: True) -> None:
-        self.selects = selects
-        self.found: set[FoundCode] = set()
-
-
-def codes_of(layout: Layout, field: Field, kind: str = "") -> frozenset[float]:
-    """The error codes of a column. `kind` is the row's kind, which matters if `has_codes_by_kind`."""
-    if not layout.drops_codes or field.text:
-        return frozenset()
-    names = layout.names[field.at], field.name, _kind_of(layout, field, kind)
-    return _codes(names, field.unit, layout.missing, layout.not_missing)
+def codes_of(layout: Layout, field: Field, kind: str = "") -> set[float]:
+    """The numbers that are no values in a column. `kind` matters if the column `has_codes_by_kind`."""
+    if field.text or layout.has_payloads or not (layout.missing or layout.codes):
+        return set()
+    names = names_of(layout, field, kind)
+    numbers = set(stated_numbers(layout.missing, names)).difference(stated_numbers(layout.not_missing, names))
+    for code in layout.codes:
+        if code.at == field.at and code.kind in ("", kind):
+            if code.verdict == "dropped":
+                numbers.add(code.number)
+            else:
+                numbers.discard(code.number)
+    return numbers
 
 
 def has_codes_by_kind(layout: Layout, field: Field) -> bool:
     """Whether a column holds the values of several kinds, whose codes may differ."""
-    return layout.drops_codes and layout.kind >= 0 and _is_value(layout, field)
+    return layout.kind >= 0 and _is_value(layout, field)
 
 
 def possible_codes(layout: Layout) -> list[float]:
-    """Every number that may be an error code in some column."""
-    if not layout.drops_codes:
-        return []
-    stated = [number for name, number in _stated(layout.missing) if name]
-    return [*GENERAL_CODES, DISCONNECTED_CELSIUS, *stated]
+    """Every number that is no value in only some columns, kinds or rows."""
+    numbers = {code.number for code in layout.codes if code.verdict == "dropped"}
+    numbers.update(number for name, number in _stated(layout.missing) if name)
+    return sorted(numbers | CODES if layout.stored_codes else numbers)
 
 
-def found_code(layout: Layout, field: Field, kind: str, number: float) -> FoundCode:
-    return FoundCode(layout.names[field.at], field.name, _kind_of(layout, field, kind), float(number))
+def names_of(layout: Layout, field: Field, kind: str = "") -> tuple[str, str, str]:
+    """The heading, field and kind by which an option can name a column. Only values have a kind."""
+    if layout.wide:
+        kind = field.name if any(other.at == field.at for other in layout.fields) else ""
+    elif _is_value(layout, field):
+        kind = kind or layout.kind_name
+    else:
+        kind = ""
+    return layout.names[field.at], field.name, kind
+
+
+def field_at(layout: Layout, at: int) -> Field:
+    """The field that records get from a column, or else the column itself."""
+    return next(field for field in (*layout.fields, *layout.columns) if field.at == at)
+
+
+def kind_of(layout: Layout, code: Code) -> str:
+    """The kind of the records whose value a code is. It is empty in any other column."""
+    _, _, kind = names_of(layout, field_at(layout, code.at), code.kind)
+    return kind
+
+
+def column_name(layout: Layout, code: Code) -> str:
+    """The kind or the heading of a code's column. The heading lacks its unit, unless that sets it apart."""
+    heading = layout.names[code.at]
+    stem = _BRACKETS.sub("", heading).strip()
+    stems = [key_of(_BRACKETS.sub("", name)) for name in layout.names]
+    if key_of(stem) and stems.count(key_of(stem)) == 1:
+        heading = stem
+    return code.kind or heading or field_at(layout, code.at).name
+
+
+def option_word(layout: Layout, code: Code) -> str:
+    """How `missing` and `not_missing` name a code in its column only, such as `co2=999`."""
+    return f"{key_of(column_name(layout, code))}={code.number:g}"
 
 
 def stated_numbers(words: tuple[str, ...], names: Iterable[str]) -> list[float]:
@@ -102,44 +119,8 @@ def stated_numbers(words: tuple[str, ...], names: Iterable[str]) -> list[float]:
     return [number for name, number in _stated(words) if name in keys]
 
 
-def about_codes(found: Iterable[FoundCode]) -> Iterator[Diagnostic]:
-    """One note for all error codes that were left out."""
-    found = sorted(found)
-    if not found:
-        return
-    numbers = ",".join(f"{number:g}" for number in sorted({code.number for code in found}))
-    headings = abridged_list(list(dict.fromkeys(repr(code.heading) for code in found)), 3)
-    problem = f"{numbers} in {headings} is an error code, and is read as no value"
-    yield rules.ERROR_CODE(problem, f"Use --not-missing={numbers} to keep it.")
-
-
 def _is_value(layout: Layout, field: Field) -> bool:
     return not layout.wide and layout.value is not None and layout.value.at == field.at
-
-
-def _kind_of(layout: Layout, field: Field, kind: str) -> str:
-    if layout.wide:
-        return field.name
-    if _is_value(layout, field):
-        return kind or layout.kind_name
-    return ""
-
-
-@lru_cache(1 << 12)
-def _codes(
-    names: tuple[str, ...], unit: str, missing: tuple[str, ...], not_missing: tuple[str, ...]
-) -> frozenset[float]:
-    text = " ".join((*names, unit))
-    base = base_unit(unit_name(unit))
-    codes: set[float] = set(GENERAL_CODES)
-    if base == "°C" or _TEMPERATURE.search(text):
-        codes.add(DISCONNECTED_CELSIUS)
-    elif base in ("W", "kWh") or _SIGNED.search(CAMEL_HUMP.sub(" ", text).lower()):
-        codes.clear()
-    codes.update(stated_numbers(missing, names))
-    codes.difference_update(stated_numbers(not_missing, names))
-    # What is missing in every column is left out like a word, without a note.
-    return frozenset(codes.difference(stated_numbers(missing, ())))
 
 
 def _stated(words: tuple[str, ...]) -> Iterator[tuple[str, float]]:

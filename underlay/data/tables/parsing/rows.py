@@ -15,13 +15,14 @@ from itertools import chain, islice
 from math import inf
 from typing import Any, NamedTuple, TypeVar
 
+from msgspec.structs import replace
+
 from underlay.data.meaning import convert, unit_name
-from underlay.data.tables.layout import Field, Layout
+from underlay.data.tables.layout import Code, Field, Layout
 from underlay.data.tables.opening.blocks import BROKEN_LINE, Block
 from underlay.data.tables.opening.last_rows import CUT_LINE
 from underlay.data.tables.opening.lines import LONG_LINE, TOO_LONG
 from underlay.data.tables.parsing.cells import EMPTY_CELLS, GAP_FIELDS, name_of, number_of, value_parser
-from underlay.data.tables.parsing.error_codes import CodeLog
 from underlay.data.tables.parsing.missing_times import NO_TIME, is_data_without_time, lacks_time, lacks_values
 from underlay.data.tables.parsing.times import FORMATS, RepeatedTime
 from underlay.data.tables.parsing.zone_column import parser_of_times
@@ -116,14 +117,12 @@ def readings(
     after_row: Callable[[list[str], str, int, float], Iterable[T]] | None = None,
     before_row: Callable[[int], None] | None = None,
     complete: Callable[[T, list[str]], T] | None = None,
-    code_log: CodeLog | None = None,
 ) -> Iterator[T]:
     """Yield `make(...)` for each reading. It takes the fields of `Reading` and may raise ValueError.
 
     The lines in `skipped` are passed over. `after_row` takes a good row's cells, device, sequence and time.
     What it returns follows the row's readings. `before_row` takes the line of each row that is not skipped.
     `complete` takes each reading with the cells of its row, and its result is yielded instead.
-    `code_log` gets the error codes that are left out.
     """
     # The loop runs for every row, so its steps are inline, and it reads the layout from local variables.
     width = len(layout.names)
@@ -135,12 +134,10 @@ def readings(
     time_at = min(layout.time, default=0)
     has_one_time_column = len(layout.time) == 1
     time_of = _time_parser_of(layout)
-    row_log = CodeLog()
-    row_codes = row_log.found
-    parsers_of = lru_cache(_KINDS_MAX)(partial(_row_parsers, layout, row_log))
-    parsers, named_parsers = parsers_of("", False)
-    coded_times_s = layout.coded_times_s
-    parsers_vary = layout.drops_codes and (kind_at >= 0 or bool(coded_times_s))
+    parsers_of = lru_cache(_KINDS_MAX)(partial(_row_parsers, layout))
+    parsers, named_parsers = parsers_of("", ())
+    stored_codes = layout.stored_codes
+    parsers_vary = stored_codes or (kind_at >= 0 and (layout.codes or layout.missing))
     device = layout.device_name
     kind = layout.kind_name
     device_has_parts = bool(layout.tags or layout.device_prefix)
@@ -203,8 +200,7 @@ def readings(
             if kind_at >= 0 and not wide:
                 kind = checked_name(cells[kind_at])
             if parsers_vary:
-                keeps_codes = t_event in coded_times_s.get(device, ())
-                parsers, named_parsers = parsers_of(kind, keeps_codes)
+                parsers, named_parsers = parsers_of(kind, stored_codes.get(device, {}).get(t_event, ()))
             named: dict[str, Any] = {}
             if named_parsers:
                 named = {field: parse(cells[at]) for field, at, parse in named_parsers}
@@ -243,12 +239,7 @@ def readings(
                 yield complete(reading, cells) if complete else reading
             if after_row:
                 yield from after_row(cells, device, sequence, t_event)
-            if row_codes:
-                if code_log and code_log.selects(device, t_event):
-                    code_log.found |= row_codes
-                row_codes.clear()
         except ValueError as error:
-            row_codes.clear()
             _report_unless_filler(line, cells, error, layout, on_bad)
 
 
@@ -365,15 +356,12 @@ def _convert_fields(
             _, values[field.name] = units_of(kind, layout.value, cells, layout)
 
 
-def _row_parsers(
-    layout: Layout, code_log: CodeLog | None, kind: str, keeps_codes: bool
-) -> tuple[_Parsers, _Parsers]:
+def _row_parsers(layout: Layout, kind: str, stored_codes: tuple[Code, ...]) -> tuple[_Parsers, _Parsers]:
     """The parsers of the fields with the payload, which stays text, and those of the named fields."""
-    if keeps_codes:
-        layout = layout.keeping_codes()
+    layout = replace(layout, codes=(*layout.codes, *stored_codes))
 
     def parsers_of(fields: Iterable[Field]) -> _Parsers:
-        return [(field.name, field.at, value_parser(layout, field, kind, code_log)) for field in fields]
+        return [(field.name, field.at, value_parser(layout, field, kind)) for field in fields]
 
     parsers = parsers_of(layout.fields)
     if layout.payload >= 0:

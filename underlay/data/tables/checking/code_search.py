@@ -1,0 +1,78 @@
+"""Finds the rows that may have an error code or another sentinel, without parsing the others."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterator, Sequence
+from pathlib import Path
+
+from underlay.data.tables.checking.profile import SENTINELS
+from underlay.data.tables.layout import Layout
+from underlay.data.tables.opening.blocks import (
+    BLOCK_BYTES,
+    Block,
+    blocks,
+    of_json_lines,
+    parquet_blocks,
+    text_blocks,
+)
+from underlay.data.tables.opening.containers import parquet_rows
+
+_PUNCTUATION = r"[.,' \x80-\xff]{0,3}"
+"""What may stand between two digits, as in `-9,999` or `-9.999e3`."""
+_FIRST_DIGITS = [_PUNCTUATION.join(digits) for digits in ("99", "699", "799", "327", "127", "200", "888")]
+_PATTERNS = [
+    re.compile(pattern.encode())
+    for pattern in (
+        rf"-(?<!\d-)0*(?:{'|'.join(_FIRST_DIGITS)})",
+        r"999(?<![\d.]{2}999)",
+        r"32767(?!\d)",
+        r"65535(?!\d)",
+        r"85(?<![\d.]85)(?!\d|\.0*[1-9])",
+    )
+]
+"""Together they match all `SENTINELS`. Each begins with a literal, which makes the search 20 times faster."""
+_NEGATIVE = re.compile(rb"-(?<!\d-)")
+
+
+def suspect_rows(path: Path, layout: Layout, places: Collection[int]) -> Iterator[Block]:
+    """Yield at least the rows with a sentinel in one of these columns. Their line numbers may be wrong."""
+    if layout.container == "parquet":
+        yield from _parquet_rows(path, layout, places)
+    elif layout.container == "jsonl":
+        for first, data in text_blocks(path, layout):
+            if lines := matching_lines(data):
+                yield of_json_lines(layout, (first, b"".join(lines)))
+    else:
+        narrowed = (_narrowed(block, layout, _PATTERNS) for block in blocks(path, layout))
+        yield from ((first, data) for first, data in narrowed if data)
+
+
+def negative_rows(block: Block, layout: Layout) -> Block:
+    """At least the rows of a block that have a negative number."""
+    return _narrowed(block, layout, [_NEGATIVE])
+
+
+def matching_lines(data: bytes, patterns: Sequence[re.Pattern[bytes]] = _PATTERNS) -> list[bytes]:
+    if not data.isascii():
+        data = data.replace("−".encode(), b"-")
+    matches = (match for pattern in patterns for match in pattern.finditer(data))
+    starts = {data.rfind(b"\n", 0, match.start()) + 1 for match in matches}
+    return [data[start : data.find(b"\n", start) + 1] for start in sorted(starts)]
+
+
+def _narrowed(block: Block, layout: Layout, patterns: Sequence[re.Pattern[bytes]]) -> Block:
+    """The matching lines, or the whole block if they cannot be read without the lines around them."""
+    first, data = block
+    lines = matching_lines(data, patterns)
+    has_open_quote = b'"' in data and any(line.count(b'"') % 2 for line in lines)
+    if has_open_quote or (lines and (layout.sections or layout.total_lines)):
+        return block
+    return first, b"".join(lines)
+
+
+def _parquet_rows(path: Path, layout: Layout, places: Collection[int]) -> Iterator[Block]:
+    listed = ", ".join(f"{number}::FLOAT" for number in SENTINELS)
+    condition = " OR ".join(f"try_cast(#{at + 1} AS FLOAT) IN ({listed})" for at in places)
+    with parquet_rows(path, layout.packing) as rows:
+        yield from parquet_blocks(rows._replace(whole=rows.whole.filter(condition)), BLOCK_BYTES)
