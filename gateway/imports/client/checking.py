@@ -15,6 +15,7 @@ from msgspec.structs import replace
 
 from gateway import rules
 from gateway.api_client import ApiClient
+from gateway.imports.client.downloads import without_repeats
 from gateway.imports.client.earlier_devices import EarlierDevices
 from gateway.imports.client.repeats import check_repeats
 from gateway.imports.client.samples import StoredPages
@@ -30,7 +31,7 @@ from gateway.imports.client.uncatalogued import continued_layouts, with_stored_l
 from gateway.imports.client.unit_clashes import check_losses
 from gateway.mapreduce.aggregates import Count
 from gateway.mapreduce.compute.examination import examine
-from gateway.mapreduce.duplicates.planning import check_devices, mark_repeats
+from gateway.mapreduce.duplicates.planning import check_devices
 from gateway.mapreduce.inputs.splits import BadFile, FileSplit, InputPlan, as_bad_file, plan_inputs
 from gateway.mapreduce.loading.job_input import expected_input
 from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, Job, JobSource, Plain, with_table
@@ -232,11 +233,7 @@ class InputFiles:
         return file._replace(table=table, layout=replace(file.layout, stored_codes=codes))
 
     def _skip_repeats(self, *, keep_conflicts: bool) -> None:
-        """Leave out the stretches of rows that a file repeats. `copies` compares the files."""
-        self._plan = mark_repeats(self._plan)
-        if self._plan.doubtful_repeat and not keep_conflicts:
-            hint = "correct the file, or store both values with --keep-conflicts"
-            raise BadFile(self._plan.doubtful_repeat, hint=hint)
+        self._plan = without_repeats(self._plan, keep_conflicts=keep_conflicts, replaces=self._replaces)
         copies = {table.path: table.layout.copies for table in self._plan.files if table.layout}
         for number, file in enumerate(self.files):
             assert file.table.layout is not None

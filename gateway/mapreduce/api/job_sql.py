@@ -54,7 +54,7 @@ from gateway.mapreduce.sql.file_changes import unchanged
 from gateway.mapreduce.sql.level_check import about_levels
 from gateway.mapreduce.sql.partial_columns import about_partial_columns
 from gateway.mapreduce.sql.readings import readings_of_export, readings_of_files
-from gateway.mapreduce.sql.same_instants import aggregates, check_conflicts
+from gateway.mapreduce.sql.same_instants import aggregates, check_conflicts, ignores_copies
 from gateway.mapreduce.sql.series_warnings import relevant_warnings
 from gateway.mapreduce.sql.source import FILE_COLUMN, source_of_files
 from gateway.mapreduce.sql.source_codes import check_query_codes
@@ -199,11 +199,14 @@ def _run_sql(
                 loaded = replace(loaded, records=len(database.view("source")))
         elif needs_source:
             loaded = replace(loaded, records=len(database.view("readings")))  # without the remainders
-        if may_repeat and (without_repeats := mark_repeats(plan)).files != plan.files:
+        without_repeats = mark_repeats(plan) if may_repeat else plan
+        if without_repeats.doubt and not ignores_copies(database, usage):
+            raise AmbiguousFile(without_repeats.doubt, [COUNT_ONCE, COUNT_ALL])
+        if without_repeats.files != plan.files:
             return _run_sql(
                 query, paths, table, since, until, at, casts, units, parameters, without_repeats, file_zone
             )
-        if not same_instant and (plan.doubtful_repeat or plan.has_overlap) and aggregates(database, usage):
+        if not same_instant and plan.has_overlap and aggregates(database, usage):
             _check_same_instants(usage, export, plan, loaded.findings)
         if reads_store:
             spell_as_in_query(database, imported, usage)
@@ -250,15 +253,14 @@ def _with_copies(plan: InputPlan, usage: QueryUsage, same_instant: Plain) -> Inp
         plan = replace(plan, files_are_devices=True)
     if same_instant == "once" and has_only_readings(plan):
         return mark_equal_readings(plan, plan.layouts)
-    return mark_copies(plan)
+    plan = mark_copies(replace(plan, unites_downloads=same_instant == "once"))
+    return mark_repeats(plan) if plan.doubt else plan
 
 
 def _check_same_instants(
     usage: QueryUsage, export: JobSource, plan: InputPlan, findings: Findings | None
 ) -> None:
     """Raise AmbiguousFile if the query aggregates readings about which two downloads disagree."""
-    if plan.doubtful_repeat:
-        raise AmbiguousFile(plan.doubtful_repeat, [COUNT_ONCE, COUNT_ALL])
     if findings is None:  # only `source` was loaded, which has no series
         try:
             plan = plan_inputs(plan.paths, expected_input(export))

@@ -1,7 +1,7 @@
-"""Decides which records of overlapping tables are copies.
+"""Decides which records of overlapping downloads are copies, and whether the downloads agree.
 
-Equal records within one file are distinct, such as two visits in one minute. The n-th of them is the same
-as the n-th in another file. So the input holds a record as often as the file that has it most often.
+Equal records within one download are distinct, such as two visits in one minute. The n-th of them is the same
+as the n-th in another download. Downloads *agree* if each has every record that lies within its period.
 
 A row of a wide table is compared twice: as a whole, for jobs that read rows, and reading by reading. Of equal
 readings, the one in the fullest row stays. A row whose readings all stay in fuller rows is a copy too, as
@@ -19,7 +19,8 @@ Times are compared exactly, so a hash of 64 bits only has to tell apart the reco
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 from functools import partial
 from itertools import pairwise
 from math import ceil
@@ -28,30 +29,35 @@ from typing import Any, NamedTuple
 import numpy as np
 from numpy.typing import NDArray
 
-from gateway.mapreduce.columnar.batch import Batch, Integers
+from gateway.mapreduce.columnar.batch import Batch, Integers, Mask
 from gateway.mapreduce.compute.files import SEQUENCE_FIELD
 from gateway.mapreduce.duplicates.identity import (
+    LINE_BITS,
     Compared,
     WideColumn,
+    column_hashes,
     fields_hash,
     mixed,
-    names_hash,
+    row_codes,
+    series_hashes,
     time_bits,
 )
 from gateway.mapreduce.duplicates.passes import Extent, Task, Workspace, run_pass
-from gateway.mapreduce.duplicates.runs import first_of_run
-from gateway.mapreduce.duplicates.spans import Overlap
-from gateway.observations.formats.reading import device_name, kind_name
-from underlay.data.tables.checking.profile import hashed, text_hashes
+from gateway.mapreduce.duplicates.runs import first_of_run, starts_run
+from gateway.mapreduce.duplicates.spans import Downloads, Overlap
+from underlay.data.tables.checking.profile import Hashes, hashed, text_hashes
 from underlay.data.tables.copies import WHOLE_ROW, Copies, pack_lines
 
-_ENTRY = np.dtype([("time", "u8"), ("identity", "u8"), ("row", "i8"), ("column", "i4"), ("width", "i4")])
-"""A record on disk. `row` is its file's number and its line, and `width` counts the readings of that row."""
+_ENTRY = np.dtype(
+    [("time", "u8"), ("series", "u8"), ("identity", "u8"), ("row", "i8"), ("column", "i4"), ("width", "i4")]
+)
+"""A record on disk. `row` is one of `row_codes`, and `width` counts the readings of that row."""
 _STAND_IN = -2
 """The `column` of a stand-in. Its `width` exceeds that of any row."""
 _PROBE = -3
+_EMPTY = -4
+"""The `column` of an empty cell in a wide table. It agrees with any value, as a missing column does."""
 _STAND_IN_WIDTH = np.iinfo(np.int32).max
-_LINE_BITS = 40
 _BUCKETS = 4096
 _ENTRIES_MAX = 1 << 19
 """About this many are compared at a time."""
@@ -74,22 +80,60 @@ class _Run(NamedTuple):
         )
 
 
-def find_copies(overlap: Overlap, workspace: Workspace, *, within_files: bool = False) -> dict[int, Copies]:
-    """The copies by table. With `within_files`, equal records of one file are copies too. Raises BadFile."""
-    field_sets = _field_sets(overlap.tables)
-    if not within_files and ("value",) not in field_sets:
-        field_sets.append(("value",))  # a download may have the further columns, but no cells in them
-    write = partial(_write_runs, overlap._replace(tables=()), field_sets)
-    runs = [run for written in run_pass(write, overlap.tables, workspace) for run in written if run.size]
+@dataclass
+class Comparison:
+    """The result, by `Compared.number`. Its examples of rows are `row_codes`."""
+
+    copies: dict[int, Copies] = field(default_factory=dict)
+    equal: dict[tuple[int, int], tuple[float, int, int]] = field(default_factory=dict)
+    """For two tables, or one table twice, the earliest time with an equal row, and both rows."""
+    differing: dict[int, tuple[float, int]] = field(default_factory=dict)
+    """The earliest time at which a table has a row that another download lacks, and that row."""
+
+
+def compare(
+    tables: Sequence[Compared],
+    spans: NDArray[Any] | None,
+    workspace: Workspace,
+    groups: Mapping[int, int] | None = None,
+) -> Comparison:
+    """Compare downloads. Without `spans`, all equal records are copies, even neighbours. Raises BadFile.
+
+    Args:
+        groups: a number for each table. Only the tables with the same number are compared.
+    """
+    salts = np.zeros(max((table.number for table in tables), default=0) + 1, np.uint64)
+    shapes = salts.copy()
+    for table in tables:
+        salts[table.number] = groups[table.number] if groups else 0
+        shapes[table.number] = column_hashes(table.columns)[-1]
+    salts = mixed([salts])
+    overlap = downloads = None
+    field_sets = _field_sets(tables)
+    if spans is not None:
+        spans = spans[np.isin(spans["download"] >> LINE_BITS, [table.number for table in tables])]
+        spans["series"] += salts[spans["download"] >> LINE_BITS]
+        overlap, downloads = Overlap(spans), Downloads(spans)
+        tables = [table for table in tables if table.number in overlap.files]
+        # A download may have the further columns, but no cells in them.
+        field_sets = list(dict.fromkeys([*_field_sets(tables), ("value",)]))
+    write = partial(_write_runs, overlap, salts, field_sets)
+    runs = [run for written in run_pass(write, tables, workspace) for run in written if run.size]
     rounds = ceil(sum(run.size for run in runs) / _ENTRIES_MAX / workspace.round_factor)
     # By file and column, with one bit for each line. A column has the lines in which it differs from its row.
     marked: dict[int, dict[int, int]] = defaultdict(lambda: defaultdict(int))
     ranges = pairwise(np.linspace(0, _BUCKETS, rounds + 1, dtype=int))
-    groups = ([run.extent(first, end) for run in runs] for first, end in ranges)
-    for bitmaps in workspace.read(partial(_compare, within_files=within_files), groups):
+    extents = ([run.extent(first, end) for run in runs] for first, end in ranges)
+    result = Comparison()
+    for bitmaps, part in workspace.read(partial(_compare, downloads, shapes), extents):
         for file, column, lines in bitmaps:
             marked[file][column] |= lines
-    return {file: _as_copies(columns) for file, columns in marked.items()}
+        for pair, rows in part.equal.items():
+            result.equal[pair] = min(rows, result.equal.get(pair, rows))
+        for file, row in part.differing.items():
+            result.differing[file] = min(row, result.differing.get(file, row))
+    result.copies = {file: _as_copies(columns) for file, columns in marked.items()}
+    return result
 
 
 def _field_sets(tables: Sequence[Compared]) -> list[tuple[str, ...]]:
@@ -101,19 +145,20 @@ def _field_sets(tables: Sequence[Compared]) -> list[tuple[str, ...]]:
             names = ["value", *(name for name in names if name == SEQUENCE_FIELD)]
         if not table.layout.has_payloads:
             field_sets.append(tuple(sorted(names)))
+        if table.first_fields:
+            field_sets.append(table.first_fields)
     return sorted(dict.fromkeys(field_sets), key=len, reverse=True)
 
 
-def _compare(entries: bytes, *, within_files: bool) -> list[tuple[int, int, int]]:
-    return list(_bitmaps(_marked(np.frombuffer(entries, _ENTRY), within_files=within_files)))
-
-
-def _write_runs(overlap: Overlap, field_sets: Sequence[tuple[str, ...]], task: Task) -> list[_Run]:
+def _write_runs(
+    overlap: Overlap | None, salts: Hashes, field_sets: Sequence[tuple[str, ...]], task: Task
+) -> list[_Run]:
     runs: list[_Run] = []
     written = 0
     with task.output.open("wb") as file:
         for batch in task.batches():
-            entries = _entries(batch.take(overlap.covers(batch.t_event)), task.columns, field_sets)
+            shared = batch.take(overlap.covers(batch.t_event)) if overlap else batch
+            entries = _entries(shared, salts, task.columns, field_sets)
             buckets = (mixed([entries["time"]]) % _BUCKETS).astype(np.uint16)
             order = np.argsort(buckets, kind="stable")
             file.write(entries.take(order).data)
@@ -124,19 +169,21 @@ def _write_runs(overlap: Overlap, field_sets: Sequence[tuple[str, ...]], task: T
 
 
 def _entries(
-    batch: Batch, columns: Sequence[WideColumn], field_sets: Sequence[tuple[str, ...]]
+    batch: Batch, salts: Hashes, columns: Sequence[WideColumn], field_sets: Sequence[tuple[str, ...]]
 ) -> NDArray[Any]:
     """Build an entry for each row, and for its stand-ins or, in a wide table, its readings."""
     size = len(batch)
     readings = {column.kind: column.values(batch) for column in columns}
     sequence = {name: values for name, values in batch.fields.items() if name == SEQUENCE_FIELD}
-    instants = hashed([time_bits(batch), names_hash(batch.device, device_name)])
+    series = series_hashes(batch, columns) + salts[batch.file]
+    kinds = column_hashes(columns)
+    times = mixed([time_bits(batch)])
     rows = np.empty(size, _ENTRY)
     rows["time"] = time_bits(batch)
+    rows["series"] = series + kinds[-1] if columns else series
     rows["column"] = WHOLE_ROW
-    rows["row"] = (batch.file.astype(np.int64) << _LINE_BITS) | batch.line
-    kinds = names_hash(batch.kind, kind_name)
-    rows["identity"] = hashed([instants, kinds, fields_hash(batch.fields | readings, size)])
+    rows["row"] = row_codes(batch)
+    rows["identity"] = hashed([times, series, fields_hash(batch.fields | readings, size)])
     if columns:
         rows["width"] = sum(values.present() for values in readings.values())
     else:
@@ -148,21 +195,22 @@ def _entries(
             continue
         stand_ins = rows.copy()
         content = fields_hash({name: batch.fields[name] for name in names}, size)
-        stand_ins["identity"] = hashed([instants, kinds, content])
+        stand_ins["identity"] = hashed([times, series, content])
         stand_ins["column"] = _STAND_IN
         stand_ins["width"] = _STAND_IN_WIDTH
         # Where the further cells are empty, the row or another stand-in has this identity already.
         arrays.append(stand_ins.compress(np.all(stand_ins["identity"] != np.array(identities), axis=0)))
         identities.append(stand_ins["identity"])
     if not columns:
-        arrays += _shared_entries(batch, rows, hashed([instants, kinds]), field_sets)
-    for column in columns:
+        arrays += _shared_entries(batch, rows, hashed([times, series]), field_sets)
+    for column, kind in zip(columns, kinds, strict=False):
         values = readings[column.kind]
         content = fields_hash({"value": values, **sequence}, size)
         cells = rows.copy()
-        cells["identity"] = hashed([instants, text_hashes([kind_name(column.kind)]), content])
-        cells["column"] = column.at
-        arrays.append(cells.compress(values.present()))
+        cells["series"] = series + kind
+        cells["identity"] = hashed([times, cells["series"], content])
+        cells["column"] = np.where(values.present(), column.at, _EMPTY)
+        arrays.append(cells)
     return np.concatenate(arrays)
 
 
@@ -184,52 +232,89 @@ def _shared_entries(
         yield entries
 
 
-def _marked(entries: NDArray[Any], *, within_files: bool) -> NDArray[Any]:
-    """Return the rows that are copies, and the readings that are exceptions within their row.
-
-    An exception is a copied reading in an original row, or an original reading in a copied row.
-    """
-    # Sort equal records together, by file and line. Each gets the position of the first as its number.
-    # A file's stand-ins come first, so that all files number theirs alike.
-    keys = entries["row"], entries["column"] != _STAND_IN, entries["row"] >> _LINE_BITS, entries["identity"]
-    entries = entries.take(np.lexsort(keys))
-    positions = np.arange(len(entries))
-    record_numbers = first_of_run(entries["identity"], entries["time"])
-    if not within_files:
-        # The n-th occurrence in one file is equal only to the n-th in another.
-        files = entries["row"] >> _LINE_BITS
-        occurrence = positions - first_of_run(record_numbers, files)
-        record_numbers += occurrence
-    # Among entries with one number, the one from the fullest row comes first, and is the original.
-    order = np.lexsort((-entries["width"], record_numbers))
-    entries = entries.take(order)
-    original = first_of_run(record_numbers[order])
-    is_copy = original != positions
+def _compare(
+    downloads: Downloads | None, shapes: Hashes, data: bytes
+) -> tuple[list[tuple[int, int, int]], Comparison]:
+    """Return the bitmaps and the examples of some buckets. `shapes` identifies each table's kinds."""
+    entries = np.frombuffer(data, _ENTRY)
+    origins = downloads.of_rows(entries["series"], entries["row"]) if downloads else entries["row"]
+    is_empty = entries["column"] == _EMPTY
+    order, original = _originals(entries, origins, np.flatnonzero(~is_empty))
+    order = np.append(order, np.flatnonzero(is_empty))
+    original = np.append(original, np.arange(len(original), len(order)))
+    entries, origins = entries.take(order), origins[order]
+    is_row, is_cell = entries["column"] == WHOLE_ROW, entries["column"] >= 0
+    is_copy = original != np.arange(len(entries))
     in_fuller_row = entries["width"][original] > entries["width"]
-    is_probe = entries["column"] == _PROBE
-    probed_rows = entries["row"][is_probe & in_fuller_row]
-    is_copy |= np.isin(entries["row"], probed_rows)
-    is_record = (entries["column"] != _STAND_IN) & ~is_probe
-    entries, is_copy, in_fuller_row = entries[is_record], is_copy[is_record], in_fuller_row[is_record]
-    is_row = entries["column"] == WHOLE_ROW
-    if is_row.all():
-        return entries.compress(is_copy)
+    is_probed = (entries["column"] == _PROBE) & in_fuller_row
 
     rows, row_of = np.unique(entries["row"], return_inverse=True)
     # For each entry, count the readings of its row whose original is in a fuller row.
-    readings_elsewhere = np.bincount(row_of[in_fuller_row], minlength=len(rows))[row_of]
-    is_copied_row = np.zeros(len(rows), bool)
-    is_copied_row[row_of[is_row & is_copy]] = True
-    is_copied_row[row_of[in_fuller_row & (readings_elsewhere == entries["width"])]] = True
-    in_copied_row = is_copied_row[row_of]
-    is_exception = is_copy != in_copied_row
-    return entries.compress(np.where(is_row, in_copied_row, is_exception))
+    readings_elsewhere = np.bincount(row_of[is_cell & in_fuller_row], minlength=len(rows))[row_of]
+    is_elsewhere = is_cell & in_fuller_row & (readings_elsewhere == entries["width"])
+    shows_copied_row = (is_row & is_copy) | is_probed | is_elsewhere
+    in_copied_row = np.bincount(row_of[shows_copied_row], minlength=len(rows))[row_of] > 0
+    # An exception is a copied reading in an original row, or an original reading in a copied row.
+    is_exception = is_cell & (is_copy != in_copied_row)
+    bitmaps = list(_bitmaps(entries.compress((is_row & in_copied_row) | is_exception)))
+    result = Comparison()
+    if not downloads:
+        return bitmaps, result
+
+    files, times_s = entries["row"] >> LINE_BITS, entries["time"].view(np.float64)
+    # Tables with different kinds have no equal rows as a whole, so their readings stand for the rows.
+    is_equal = shows_copied_row | (is_cell & is_copy & (shapes[files] != shapes[files[original]]))
+    for at in _earliest(entries, is_equal, files[original] * len(shapes) + files):
+        pair = int(files[original[at]]), int(files[at])
+        result.equal[pair] = float(times_s[at]), int(entries["row"][original[at]]), int(entries["row"][at])
+    stays = (is_row & ~in_copied_row) | (is_cell & ~is_copy)
+    for at in _earliest(entries, stays & _lacking(entries, origins, stays, downloads), files):
+        result.differing[int(files[at])] = float(times_s[at]), int(entries["row"][at])
+    return bitmaps, result
+
+
+def _originals(entries: NDArray[Any], origins: Integers, chosen: Integers) -> tuple[Integers, Integers]:
+    """Order the `chosen` entries. Also return, for each in that order, the position of its original."""
+    # Sort equal records together, by download and line. Each gets the position of the first as its number.
+    # A download's stand-ins come first, so that all downloads number theirs alike.
+    keys = entries["row"], entries["column"] != _STAND_IN, origins, entries["identity"]
+    order = chosen[np.lexsort([key[chosen] for key in keys])]
+    numbers = first_of_run(entries["identity"][order], entries["time"][order])
+    # The n-th occurrence in one download is equal only to the n-th in another.
+    numbers += np.arange(len(order)) - first_of_run(numbers, origins[order])
+    # Among entries with one number, the one from the fullest row comes first, and is the original.
+    by_width = np.lexsort((-entries["width"][order], numbers))
+    return order[by_width], first_of_run(numbers[by_width])
+
+
+def _lacking(entries: NDArray[Any], origins: Integers, stays: Mask, downloads: Downloads) -> Mask:
+    """Whether a download covers an entry's series and instant, but has fewer records than stay there."""
+    _, firsts, instant_of = np.unique(
+        hashed([mixed([entries["time"]]), entries["series"]]), return_index=True, return_inverse=True
+    )
+    order = np.lexsort((origins, instant_of))
+    starts = np.flatnonzero(starts_run(instant_of[order], origins[order]))
+    # The number of records that each download has at each instant. With only empty cells, it is 0.
+    held = np.add.reduceat(entries["column"][order] >= WHOLE_ROW, starts)
+    instants = instant_of[order[starts]]
+    agrees = (held == 0) | (held >= np.bincount(instant_of, stays)[instants])
+    covering = downloads.count_at(entries["series"][firsts], entries["time"][firsts].view(np.float64))
+    is_lacking: Mask = (np.bincount(instants, agrees) < covering)[instant_of]
+    return is_lacking
+
+
+def _earliest(entries: NDArray[Any], chosen: Mask, keys: Integers) -> list[int]:
+    """For each key, the position of the earliest chosen entry."""
+    positions = np.flatnonzero(chosen)
+    times_s = entries["time"][positions].view(np.float64)
+    positions = positions[np.lexsort((entries["row"][positions], times_s, keys[positions]))]
+    return list(positions[starts_run(keys[positions])])
 
 
 def _bitmaps(entries: NDArray[Any]) -> Iterator[tuple[int, int, int]]:
     """Yield each file and column, with a bitmap of its lines."""
-    entries = entries.take(np.lexsort((entries["column"], entries["row"] >> _LINE_BITS)))
-    files, lines = np.divmod(entries["row"], 1 << _LINE_BITS)
+    entries = entries.take(np.lexsort((entries["column"], entries["row"] >> LINE_BITS)))
+    files, lines = np.divmod(entries["row"], 1 << LINE_BITS)
     group_starts = np.unique(first_of_run(files, entries["column"]))
     for start, end in pairwise([*group_starts, len(entries)]):
         byte_indexes, bit_indexes = np.divmod(lines[start:end], 8)

@@ -18,7 +18,7 @@ from msgspec.structs import replace
 from xxhash import xxh3_128_hexdigest
 
 from edge.observation import Observation, ObservationId
-from gateway.mapreduce.columnar.batch import Batch, Texts, Values
+from gateway.mapreduce.columnar.batch import Batch, Integers, Texts, Values
 from gateway.mapreduce.columnar.scan import Wanted, scan
 from gateway.mapreduce.compute.files import SEQUENCE_FIELD, records_by_line
 from gateway.mapreduce.compute.input_size import is_large_enough
@@ -27,7 +27,7 @@ from gateway.mapreduce.compute.profiling import RECORDS_MAX, batch_of, bits_of
 from gateway.mapreduce.data.records import Record, Row
 from gateway.mapreduce.inputs.row_kinds import as_written
 from gateway.mapreduce.inputs.splits import FileSplit
-from gateway.observations.formats.reading import kind_name
+from gateway.observations.formats.reading import device_name, kind_name
 from gateway.observations.formats.values import in_base_unit, unit_of
 from gateway.observations.readings import is_event, notes_of
 from gateway.observations.validation import UNNUMBERED, UNNUMBERED_MIN
@@ -40,6 +40,7 @@ from underlay.data.tables.columns.event_logs import EVENT_KIND
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.parsing.rows import units_of
 
+LINE_BITS = 40
 _BUDGET_BYTES = 32 << 20
 
 
@@ -72,6 +73,8 @@ class Compared(NamedTuple):
     file: FileSplit
     layout: Layout
     columns: tuple[WideColumn, ...] = ()
+    first_fields: tuple[str, ...] = ()
+    """The fields that its first row has, if a download with further columns may have been appended."""
 
 
 def compared_tables(files: Sequence[FileSplit], layouts: Sequence[Layout | None]) -> list[Compared]:
@@ -222,6 +225,23 @@ def fields_hash(fields: Mapping[str, Values], size: int) -> Hashes:
 
 def names_hash(names: Texts, stored_name: Callable[[str], str] = str) -> Hashes:
     return text_hashes(map(stored_name, names.values))[names.codes]
+
+
+def series_hashes(batch: Batch, columns: Sequence[WideColumn]) -> Hashes:
+    """Hash each row's device and kind. In a wide table, add one of `column_hashes` for the kind."""
+    devices = mixed([names_hash(batch.device, device_name)])
+    return devices if columns else devices + names_hash(batch.kind, kind_name)
+
+
+def column_hashes(columns: Sequence[WideColumn]) -> Hashes:
+    """The kind of each column of a wide table, and lastly a kind for its whole rows."""
+    kinds = [kind_name(column.kind) for column in columns]
+    return text_hashes([*kinds, repr(sorted(kinds))])
+
+
+def row_codes(batch: Batch) -> Integers:
+    """Each row's file and line as one number."""
+    return (batch.file.astype(np.int64) << LINE_BITS) | batch.line
 
 
 def time_bits(batch: Batch) -> Hashes:

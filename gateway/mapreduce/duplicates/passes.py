@@ -4,15 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace as replace_columns
+from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple, TypeVar
 
 import numpy as np
 from msgspec.structs import replace
+from numpy.typing import NDArray
 
 from gateway.mapreduce.columnar.batch import Batch
 from gateway.mapreduce.compute.isolation import tune_memory
 from gateway.mapreduce.duplicates.identity import Compared, WideColumn, batches_of
+from gateway.mapreduce.duplicates.runs import starts_run
 from gateway.mapreduce.inputs.splits import SPLIT_BYTES, FileSplit, InputPlan, as_one_split
 from underlay.kernel.system import cores
 from underlay.support.pool import process_pool
@@ -100,6 +103,35 @@ def run_pass(function: Callable[[Task], T], tables: Sequence[Compared], workspac
             tasks.append(Task(split, numbers, columns, name=str(len(tasks))))
     # If no group of tables needed a second split, the input is small.
     return workspace.run(function, tasks, is_small=len(tasks) == len(files_by_shape))
+
+
+def write_by_table(
+    rows_of: Callable[[Batch, Task], NDArray[Any]],
+    tables: Sequence[Compared],
+    workspace: Workspace,
+    *,
+    decodes: bool = True,
+) -> dict[int, list[Extent]]:
+    """Write an array element for each row. Return the extents by `Compared.number`. Raises BadFile."""
+    extents: dict[int, list[Extent]] = {}
+    for written in run_pass(partial(_write_rows, rows_of, decodes=decodes), tables, workspace):
+        for number, extent in written:
+            extents.setdefault(number, []).append(extent)
+    return extents
+
+
+def _write_rows(
+    rows_of: Callable[[Batch, Task], NDArray[Any]], task: Task, *, decodes: bool
+) -> list[tuple[int, Extent]]:
+    extents = []
+    with task.output.open("wb") as file:
+        for batch in task.batches(decodes=decodes):
+            rows = rows_of(batch, task)
+            starts = np.flatnonzero(starts_run(batch.file))
+            for number, part in zip(batch.file[starts].tolist(), np.split(rows, starts[1:]), strict=True):
+                extents.append((number, Extent(task.name, file.tell(), file.tell() + part.nbytes)))
+                file.write(part.data)
+    return extents
 
 
 def tasks_within(split: FileSplit, by_path: Mapping[str, Compared]) -> list[Task]:

@@ -1,11 +1,11 @@
 """Marks the copies in an input before a job reads it, so that every reader and executor leaves them out.
 
-`spans` finds where files overlap, and `comparison` which of the records there are copies, by the `identity`
-that an import uses too. Each file's layout then carries the lines to skip. `devices` finds the overlaps that
-only the user can decide.
+Downloads count once if they have exactly the same rows throughout the period that they share. Each file's
+layout then carries the lines to skip. Downloads without an equal row all count. If they agree only in part,
+nothing is marked, and the plan has a *doubt* that the user must decide.
 
-`repeats` finds the stretches of rows that a file repeats itself. That needs a pass over every file, and few
-files have any. So a job runs first, and is planned and run again only if its findings allow a repeat.
+Finding the downloads within a file needs a pass over every file, and few files have any. So a job runs first,
+and is planned and run again only if its findings allow a repeat.
 """
 
 from __future__ import annotations
@@ -22,12 +22,12 @@ from gateway.mapreduce.aggregates import Distinct, First, Last, Max, Min
 from gateway.mapreduce.compute.findings import Findings
 from gateway.mapreduce.compute.interval_files import check_intervals
 from gateway.mapreduce.data.errors import JobFailed
-from gateway.mapreduce.duplicates.comparison import find_copies
+from gateway.mapreduce.duplicates.agreement import across_files, within_files
+from gateway.mapreduce.duplicates.comparison import compare
 from gateway.mapreduce.duplicates.devices import same_logger
 from gateway.mapreduce.duplicates.identity import compared_tables
 from gateway.mapreduce.duplicates.passes import Survey, Workspace, run_pass
-from gateway.mapreduce.duplicates.repeats import repeats_of
-from gateway.mapreduce.duplicates.spans import Overlap, find_overlap
+from gateway.mapreduce.duplicates.spans import Overlap, spans_of_files
 from gateway.mapreduce.inputs.same_instant import as_read
 from gateway.mapreduce.inputs.splits import (
     AmbiguousFile,
@@ -75,9 +75,11 @@ def plan_job(
     if len(plan.files) > 1 and not _adds_up_devices(source, expected.wanted):
         check_namesakes(plan, cluster)
         plan = replace(plan, files_are_devices=True)
-    if rule == "once" and has_only_readings(plan):
+    if rule == "once" and isinstance(load(source).operator, Grouping) and has_only_readings(plan):
         return mark_equal_readings(plan, _as_read(plan, expected.wanted), cluster)
-    return mark_copies(plan, cluster, survey)
+    plan = mark_copies(replace(plan, unites_downloads=rule == "once"), cluster, survey)
+    # The files may agree once their own repeats are left out.
+    return plan_repeats(source, plan, cluster) if plan.doubtful_overlap else plan
 
 
 def plan_again(
@@ -91,7 +93,7 @@ def plan_again(
 
 
 def may_have_repeats(selection: Selection, findings: Findings) -> bool:
-    """Whether the selected records may include a stretch that their file repeats."""
+    """Whether the selected records may include a download that their file has twice."""
     # Events are not compared, so only their order tells.
     if findings.repeated or findings.has_unordered_events:
         return True
@@ -102,16 +104,15 @@ def may_have_repeats(selection: Selection, findings: Findings) -> bool:
 
 
 def plan_repeats(source: JobSource, plan: InputPlan, cluster: Workspace | None = None) -> InputPlan:
-    """`mark_repeats` for the result of `plan_job`. Raises AmbiguousFile if a repeat is doubtful."""
+    """`mark_repeats` for the result of `plan_job`. Raises AmbiguousFile if downloads agree only in part."""
     plan = mark_repeats(plan, cluster)
-    if plan.doubtful_repeat and SAME_INSTANT_PARAMETER not in source.parameters:
-        can_count_once = isinstance(load(source).operator, Grouping)
-        raise AmbiguousFile(plan.doubtful_repeat, [COUNT_ONCE, COUNT_ALL] if can_count_once else [COUNT_ALL])
+    if plan.doubt and not _ignores_copies(source):
+        raise AmbiguousFile(plan.doubt, [COUNT_ONCE, COUNT_ALL])
     return plan
 
 
 def mark_repeats(plan: InputPlan, cluster: Workspace | None = None) -> InputPlan:
-    """Mark the stretches of rows that a file repeats itself. Raises JobFailed.
+    """Mark the copies among the downloads within each file. Raises JobFailed.
 
     If the files were compared with each other, that is done again without those rows.
     """
@@ -127,23 +128,16 @@ def mark_repeats(plan: InputPlan, cluster: Workspace | None = None) -> InputPlan
     if not tables:
         return plan
     with _workspace(plan, cluster) as workspace:
-        found = list(repeats_of(tables, workspace))
-    if not found:
+        copies, doubt = within_files(tables, workspace, unites=plan.unites_downloads)
+    plan = replace(plan, doubtful_repeat=doubt)
+    if not copies:
         return plan
-    layouts = list(plan.layouts)
-    doubts = []
-    for table, repeats in found:
-        layout = layouts[table.number]
-        assert layout is not None
-        layouts[table.number] = replace(layout, copies=Copies.of_lines(repeats.lines))
-        if repeats.differing:
-            earlier, later = repeats.differing
-            doubts.append(
-                f"{table.file.name} repeats a stretch of its rows, "
-                f"but line {later} has other values than line {earlier}"
-            )
+    layouts = [
+        replace(layout, copies=copies[number]) if layout and number in copies else layout
+        for number, layout in enumerate(plan.layouts)
+    ]
     was_compared = plan.is_compared
-    plan = _marked(replace(plan, layouts=tuple(layouts), doubtful_repeat=next(iter(doubts), "")), {})
+    plan = _marked(replace(plan, layouts=tuple(layouts)), {})
     if was_compared:
         return mark_copies(replace(plan, is_compared=False, files_are_devices=True), cluster)
     return replace(plan, is_compared=False)
@@ -156,8 +150,9 @@ def mark_copies(plan: InputPlan, cluster: Workspace | None = None, survey: Surve
         return plan
     check_devices(plan, cluster)
     with _workspace(plan, cluster) as workspace:
-        overlap = find_overlap(tables, survey or partial(run_pass, workspace=workspace))
-        return _marked(replace(plan, has_overlap=bool(overlap.tables)), find_copies(overlap, workspace))
+        spans = spans_of_files(tables, survey or partial(run_pass, workspace=workspace))
+        copies, doubt = across_files(tables, spans, workspace, unites=plan.unites_downloads)
+    return _marked(replace(plan, has_overlap=bool(Overlap(spans).files), doubtful_overlap=doubt), copies)
 
 
 def check_devices(plan: InputPlan, cluster: Workspace | None = None) -> None:
@@ -211,8 +206,15 @@ def _adds_up_devices(source: JobSource, wanted: Wanted) -> bool:
     # A pattern without wildcards selects a single device.
     if any(not re.search(r"[*?[]", pattern) for pattern in wanted.devices):
         return False
-    unaffected_by_copies = (Distinct, First, Last, Max, Min)
-    return not all(isinstance(column.aggregate, unaffected_by_copies) for column in operator.columns)
+    return not _ignores_copies(source)
+
+
+def _ignores_copies(source: JobSource) -> bool:
+    operator = load(source).operator
+    unaffected = (Distinct, First, Last, Max, Min)
+    return isinstance(operator, Grouping) and all(
+        isinstance(column.aggregate, unaffected) for column in operator.columns
+    )
 
 
 def has_only_readings(plan: InputPlan) -> bool:
@@ -224,9 +226,8 @@ def mark_equal_readings(
 ) -> InputPlan:
     """Mark all readings that are equal in `layouts`, even neighbours in one file. Raises JobFailed."""
     check_devices(plan, cluster)
-    everything = Overlap(compared_tables(plan.files, layouts))
     with _workspace(plan, cluster) as workspace:
-        copies = find_copies(everything, workspace, within_files=True)
+        copies = compare(compared_tables(plan.files, layouts), None, workspace).copies
     return _marked(replace(plan, has_marked_repeats=True), copies)
 
 

@@ -1,16 +1,19 @@
-"""Reads tables to find the stretches of rows that each of them repeats. `stretches` has the rule.
+"""Divides tables into downloads where their times step back, as when one was appended to another.
 
-The first pass reads only devices, kinds and times. The second reads the tables in which the time of a series
-goes both forward and back, or in which readings may share an instant. Such a table is compared in memory,
-with 24 bytes for a row and 4 for a cell.
+Each series is taken in the order of its lines. "Back" is the direction that the file takes less often,
+because a download may begin with its newest row. Equal times are no step:
+
+    time   10 11 12 | 11 12 13        time   10 10 11 11
+    rain    1  2  4 |  2  4  3        rain    1  1  1  1
+    two downloads                     one download, with four tips of a gauge
+
+The first pass only profiles the times. The second reads the tables in which they go both forward and back.
+Such a table is divided in memory.
 """
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Iterator, Sequence
-from contextlib import suppress
-from functools import partial
 from typing import Any
 
 import numpy as np
@@ -18,58 +21,43 @@ from numpy.typing import NDArray
 
 from gateway.mapreduce.columnar.batch import Batch, Texts
 from gateway.mapreduce.columnar.cells import combinations
-from gateway.mapreduce.duplicates.identity import Compared, WideColumn, fields_hash, names_hash, only_times
-from gateway.mapreduce.duplicates.passes import Extent, Task, Workspace, run_pass
-from gateway.mapreduce.duplicates.stretches import Repeats, find_repeats, row_type
-from underlay.data.tables.checking.profile import Coded, Profile, hashed, turns
-from underlay.data.tables.detecting.headers import first_rows, later_header_lines
-from underlay.data.tables.parsing.repeated_hours import may_be_local_time
-from underlay.data.tables.parsing.rows import time_cell
+from gateway.mapreduce.duplicates.identity import Compared, only_times, row_codes, series_hashes
+from gateway.mapreduce.duplicates.passes import Task, Workspace, run_pass, write_by_table
+from gateway.mapreduce.duplicates.runs import starts_run
+from gateway.mapreduce.duplicates.spans import SPAN, of_each_column
+from underlay.data.tables.checking.profile import Coded, Profile, turns
+from underlay.data.tables.layout import Layout
+from underlay.data.tables.parsing.recording_times import FROM_NAME, is_offset, lacks_date, pattern_and_day
+from underlay.data.tables.parsing.times import PER_SECOND, WRONG_SCALE_S
 
 
-def repeats_of(tables: Sequence[Compared], workspace: Workspace) -> Iterator[tuple[Compared, Repeats]]:
-    """Yield each table that repeats a stretch of its rows. Raises BadFile."""
-    header_lines = _candidates(tables, workspace)
-    tables = [table for table in tables if table.number in header_lines]
-    if not tables:
-        return
-    extents: dict[int, list[Extent]] = defaultdict(list)
-    cell_counts: dict[int, int] = {}
-    for written in run_pass(_write_rows, tables, workspace):
-        for number, cells, extent in written:
-            extents[number].append(extent)
-            cell_counts[number] = cells
-    for table in tables:
-        if table.number not in extents:
-            continue
-        compare = partial(
-            find_repeats,
-            cells=cell_counts[table.number],
-            has_local_times=_has_local_times(table),
-            has_events=table.layout.shape == "events",
-            header_lines=header_lines[table.number],
-        )
-        (repeats,) = workspace.read(compare, [extents[table.number]])
-        if len(repeats.lines):
-            yield table, repeats
-
-
-def _candidates(tables: Sequence[Compared], workspace: Workspace) -> dict[int, list[int]]:
-    """The numbers of the tables that may have repeats, each with the lines of its later headers."""
+def downloads_within(
+    tables: Sequence[Compared], workspace: Workspace
+) -> Iterator[tuple[Compared, NDArray[Any]]]:
+    """Yield each table that has several downloads, with their `SPAN`s. Raises BadFile."""
+    by_number = {table.number: table for table in tables if not _lacks_dates(table.layout)}
     profile = Profile()
-    for keys, rows in run_pass(_profile_of, list(map(only_times, tables)), workspace):
+    for keys, rows in run_pass(_profile_of, list(map(only_times, by_number.values())), workspace):
         profile.merge(keys, rows)
     numbers = np.array([int(number) for number, _, _ in profile.rows])
-    turning = set(numbers[turns(profile.table)].tolist())
-    suspects = set(numbers[profile.table["suspect"]].tolist())
-    candidates = {}
-    for table in tables:
-        # Events often share an instant, so a header between two of them shows nothing.
-        if table.number in suspects and table.layout.shape == "readings":
-            candidates[table.number] = later_header_lines(table.file.file, table.layout)
-        elif table.number in turning:
-            candidates[table.number] = []
-    return candidates
+    turning = [only_times(by_number[number]) for number in np.unique(numbers[turns(profile.table)]).tolist()]
+    if not turning:
+        return
+    extents = write_by_table(_spans_of_rows, turning, workspace, decodes=False)
+    for number, spans in zip(extents, list(workspace.read(_divided, extents.values())), strict=True):
+        table = by_number[number]
+        if len(spans) and not _counts_from_start(table.layout, spans["first_s"].min()):
+            yield table, of_each_column(spans, table.columns)
+
+
+def _lacks_dates(layout: Layout) -> bool:
+    """Whether the cells are times of day, or seconds since the time in the file's name."""
+    form, _ = pattern_and_day(layout.time_format)
+    return lacks_date(form) or (is_offset(form) and form != FROM_NAME)
+
+
+def _counts_from_start(layout: Layout, first_s: float) -> bool:
+    return layout.time_format in PER_SECOND and first_s < WRONG_SCALE_S and not layout.has_payloads
 
 
 def _profile_of(task: Task) -> tuple[list[Any], NDArray[Any]]:
@@ -82,38 +70,30 @@ def _profile_of(task: Task) -> tuple[list[Any], NDArray[Any]]:
     return list(profile.rows), profile.table
 
 
-def _write_rows(task: Task) -> list[tuple[int, int, Extent]]:
-    """Write the task's rows. Return the table's number, its count of cells and the place of each piece."""
-    assert task.split.layout is not None
-    pieces = []
-    with task.output.open("wb") as file:
-        for batch in task.batches():
-            rows = _hashed_rows(batch, task.columns, has_payloads=task.split.layout.has_payloads)
-            for number in np.unique(batch.file).tolist():
-                start = file.tell()
-                file.write(rows[batch.file == number].tobytes())
-                pieces.append((number, rows["cells"].shape[1], Extent(task.name, start, file.tell())))
-    return pieces
+def _spans_of_rows(batch: Batch, task: Task) -> NDArray[Any]:
+    spans = np.empty(len(batch), SPAN)
+    spans["series"] = series_hashes(batch, task.columns)
+    spans["download"] = row_codes(batch)
+    spans["first_s"] = spans["last_s"] = batch.t_event
+    return spans
 
 
-def _hashed_rows(batch: Batch, columns: Sequence[WideColumn], *, has_payloads: bool) -> NDArray[Any]:
-    fields = batch.fields | {column.kind: column.values(batch) for column in columns}
-    # The fields of payloads vary from row to row, so they count as one cell.
-    cells = [fields] if has_payloads or not fields else [{name: fields[name]} for name in sorted(fields)]
-    rows = np.empty(len(batch), row_type(len(cells)))
-    rows["series"] = hashed([names_hash(batch.device), names_hash(batch.kind)])
-    rows["time_s"] = batch.t_event
-    rows["line"] = batch.line
-    for at, cell in enumerate(cells):
-        rows["cells"][:, at] = fields_hash(cell, len(batch)) >> np.uint64(32)
-    return rows
-
-
-def _has_local_times(table: Compared) -> bool:
-    layout = table.layout
-    if not layout.native:
-        for row in first_rows(table.file.file, layout):
-            with suppress(IndexError):
-                if may_be_local_time(time_cell(row, layout), layout):
-                    return True
-    return False
+def _divided(data: bytes) -> NDArray[Any]:
+    """Join the spans of a table's single rows into downloads. A table that is not in order has none."""
+    rows = np.frombuffer(data, SPAN)
+    rows = rows.take(np.lexsort((rows["download"], rows["series"])))
+    times_s = rows["first_s"]
+    starts_series = starts_run(rows["series"])
+    steps = np.where(starts_series, 0, np.sign(times_s - np.roll(times_s, 1)))
+    if steps.sum() < 0:
+        steps = -steps
+    # Successive steps back count as one here. In random order, there are two for every three steps forward.
+    moves = steps[steps != 0]
+    setbacks = np.count_nonzero(starts_run(moves) & (moves < 0)) if len(moves) else 0
+    if not 0 < 2 * setbacks <= np.count_nonzero(moves > 0) + 1:
+        return rows[:0]
+    starts = np.flatnonzero(starts_series | (steps < 0))
+    spans = rows[starts]
+    spans["first_s"] = np.minimum.reduceat(times_s, starts)
+    spans["last_s"] = np.maximum.reduceat(times_s, starts)
+    return spans

@@ -322,13 +322,21 @@ class InputPlan(msgspec.Struct, frozen=True):
     has_overlap: bool = False
     """Whether that search has found a series that several files have in one period."""
     has_marked_repeats: bool = False
-    """Whether the copies include the stretches of rows that a file repeats itself."""
+    """Whether the copies include those among the downloads within each file."""
     doubtful_repeat: str = ""
-    """Describes such a stretch that has some other values too. Its equal rows are marked."""
+    """Describes downloads within a file that agree only in part."""
+    doubtful_overlap: str = ""
+    """Describes files that agree only in part."""
+    unites_downloads: bool = False
+    """Whether the user has said that the equal rows of such downloads count once."""
     may_fork: bool = True
     """Whether the search for copies may start processes."""
     read_paths: tuple[Path, ...] = ()
     """The path of each of `files`, as the user has named it. A workbook may have one for each sheet."""
+
+    @property
+    def doubt(self) -> str:
+        return self.doubtful_repeat or self.doubtful_overlap
 
     @property
     def tables(self) -> tuple[FileSplit, ...]:

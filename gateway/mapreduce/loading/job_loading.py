@@ -32,7 +32,7 @@ from gateway.mapreduce.loading.job_imports import builtins_for
 from gateway.mapreduce.loading.job_modules import own_size_bytes
 from gateway.mapreduce.loading.printing import printing_to_stderr
 from gateway.mapreduce.loading.usage import find_usage, wanted_of
-from gateway.mapreduce.model.grouping import Grouping, lag_of
+from gateway.mapreduce.model.grouping import lag_of
 from gateway.mapreduce.model.interval_ends import (
     DATES,
     NO_LENGTH,
@@ -141,8 +141,6 @@ def _load_uncached(source: JobSource) -> Job:
         job = _with_intervals(source, job, interval_s)
     if bounds:
         job = _bounded(source, job, bounds, job.timezone or zone or job.table.timezone)
-    if same_instant == "once" and not isinstance(job.operator, Grouping):
-        raise JobFailed(f"job {source.name}: {SAME_INSTANT_PARAMETER}=once needs .aggregate()")
     return job
 
 

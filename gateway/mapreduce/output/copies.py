@@ -1,7 +1,6 @@
 """Reports the copies that were left out of an input, and the repeated readings that remain.
 
-A *copy* is a record that another input file has too, or a row of a stretch that its own file repeats
-(`gateway.mapreduce.duplicates`).
+A *copy* is a record that another download has too (`gateway.mapreduce.duplicates`).
 """
 
 from __future__ import annotations
@@ -22,9 +21,9 @@ from underlay.diagnostics import Diagnostic
 from underlay.wording import abridged_list, counted
 
 COUNT_ONCE = Choice(
-    "equal readings count once, and all others count", parameters={SAME_INSTANT_PARAMETER: "once"}
+    "they are from one log: equal rows count once", parameters={SAME_INSTANT_PARAMETER: "once"}
 )
-COUNT_ALL = Choice("every row counts", parameters={SAME_INSTANT_PARAMETER: "keep"})
+COUNT_ALL = Choice("they are separate: every row counts", parameters={SAME_INSTANT_PARAMETER: "keep"})
 
 
 def dropped_copies(splits: Sequence[FileSplit]) -> Iterator[Diagnostic]:

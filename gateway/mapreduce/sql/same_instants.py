@@ -24,14 +24,27 @@ from gateway.mapreduce.sql.usage import QueryUsage
 from underlay.data.tables.layout import Layout
 
 _SUMMARIES = {"summarize", "pivot", "pivot_wider"}
+_EXTREMES = {"min", "max", "arg_min", "arg_max", "argmin", "argmax", "min_by", "max_by"}
 
 
 def aggregates(database: Any, usage: QueryUsage) -> bool:
     """Whether a query combines rows."""
+    return bool(usage.names & _SUMMARIES or _called_aggregates(database, usage))
+
+
+def ignores_copies(database: Any, usage: QueryUsage) -> bool:
+    """Whether a query's result stays the same if a row comes twice."""
+    called = _called_aggregates(database, usage)
+    if called or usage.names & _SUMMARIES:
+        return not usage.names & (_SUMMARIES | {"over"}) and called <= _EXTREMES
+    return "distinct" in usage.names or usage.first in ("describe", "desc", "show")
+
+
+def _called_aggregates(database: Any, usage: QueryUsage) -> set[str]:
     names = database.sql(
         "SELECT DISTINCT function_name FROM duckdb_functions() WHERE function_type = 'aggregate'"
     )
-    return bool(usage.names & _SUMMARIES) or any(usage.calls(name) for (name,) in names.fetchall())
+    return {name for (name,) in names.fetchall() if usage.calls(name)}
 
 
 def check_conflicts(usage: QueryUsage, export: JobSource, plan: InputPlan, findings: Findings) -> None:

@@ -122,11 +122,6 @@ def test_once_keeps_devices_apart_that_the_job_ignores(tmp_path: Path) -> None:
     assert counts(run(source_of("hourly", ONCE), "local", [path])) == [2]
 
 
-def test_once_is_refused_for_text() -> None:
-    with pytest.raises(InputError, match="once needs"):
-        source_of("wordcount", {"input.same_instant": "once"})
-
-
 def test_once_ignores_the_fields_that_the_job_does_not_read_but_keeps_equal_events(tmp_path: Path) -> None:
     files = logs(tmp_path, "device,kind,value,rssi", [(0, f"a,temperature,1.5,-{n}") for n in (70, 70, 80)])
     once = {"input.same_instant": "once"}
@@ -165,6 +160,6 @@ def test_a_column_of_lists_that_the_job_does_not_read_is_not_reported(tmp_path: 
 
 def test_exports_that_disagree_once_can_still_be_counted_without_copies(tmp_path: Path) -> None:
     files = [export(tmp_path / "a.csv", range(30)), export(tmp_path / "b.csv", [20.5, *range(21, 50)], 20)]
-    with pytest.raises(InputError, match="same_instant=once"):
+    with pytest.raises(InputError, match="agree only in part"):
         run(source_of("hourly", BY_SITE, ONE_DEVICE), "local", files)
     assert counts(run(source_of("hourly", ONCE, ONE_DEVICE), "local", files)) == [51]

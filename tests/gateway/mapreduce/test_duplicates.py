@@ -1,20 +1,22 @@
-"""Several files hold the multiset union of their records, for every reader and any splits."""
+"""Overlapping files count once if they agree, or if the user says so, for every reader and any splits."""
 
 import csv
 import json
 from collections import Counter
 from functools import reduce
+from itertools import combinations
 from operator import or_
 from random import Random
 
 import duckdb
 import pytest
+from msgspec.structs import replace
 
 from gateway.mapreduce import JobSource
 from gateway.mapreduce.api.job_sql import run_sql
 from gateway.mapreduce.compute import input_size
 from gateway.mapreduce.compute.files import records_of_file
-from gateway.mapreduce.duplicates import comparison, passes, prefixes
+from gateway.mapreduce.duplicates import comparison, passes
 from gateway.mapreduce.duplicates.planning import mark_copies
 from gateway.mapreduce.engine import submission
 from gateway.mapreduce.engine.messages import Submit
@@ -68,10 +70,9 @@ def union(parts):
     return reduce(or_, map(Counter, parts))
 
 
-def planned(paths, wanted=BY_KIND, missed_keys="keep"):
-    return mark_copies(
-        plan_inputs(paths, ExpectedInput(records=True, missed_keys=missed_keys, wanted=wanted))
-    )
+def planned(paths, wanted=BY_KIND, missed_keys="keep", *, unites=False):
+    plan = plan_inputs(paths, ExpectedInput(records=True, missed_keys=missed_keys, wanted=wanted))
+    return mark_copies(replace(plan, unites_downloads=unites))
 
 
 def read(plan, split_bytes=1 << 20):
@@ -92,14 +93,56 @@ def test_generated_exports_give_their_union(seed, header, tmp_path, monkeypatch)
     parts = exports(rng, header)
     suffixes = [".csv", ".csv", ".jsonl", ".parquet"]
     paths = [write(tmp_path / f"{n}{rng.choice(suffixes)}", header, rows) for n, rows in enumerate(parts)]
-    assert read(planned(paths), rng.randint(200, 2000)) == union(readings_of(header, rows) for rows in parts)
+    plan = planned(paths, unites=True)
+    assert read(plan, rng.randint(200, 2000)) == union(readings_of(header, rows) for rows in parts)
+
+
+def agree(one, other):
+    """Whether each device has the same rows in both files throughout the period that they share."""
+    for device in "ab":
+        both = [[row for row in rows if row[0] == device] for rows in (one, other)]
+        if all(both):
+            first_s = max(min(row[1] for row in rows) for rows in both)
+            last_s = min(max(row[1] for row in rows) for rows in both)
+            left, right = (Counter(row for row in rows if first_s <= row[1] <= last_s) for rows in both)
+            if left != right:
+                return False
+    return True
+
+
+@pytest.mark.parametrize("header", [LONG, WIDE], ids=["long", "wide"])
+@pytest.mark.sweep(30)
+def test_files_count_once_only_if_they_agree_throughout_their_shared_period(
+    seed, header, tmp_path, monkeypatch
+):
+    rng = Random(seed)
+    monkeypatch.setattr(comparison, "_ENTRIES_MAX", 50)
+    third = ["rain"] if header == LONG else [1.5, 2.5]
+    log = [(rng.choice("ab"), START_S + n // 3, rng.choice(third), rng.choice([1, 2])) for n in range(60)]
+    parts = [log[3 * rng.randrange(9) : 3 * rng.randrange(12, 21)] for _ in range(rng.randint(2, 3))]
+    at = rng.randrange(len(parts[0]))
+    row = parts[0][at]
+    parts[0][at : at + 1] = rng.choice([[row], [], [row, row], [(*row[:3], 9)]])
+    plan = planned([write(tmp_path / f"{n}.csv", header, rows) for n, rows in enumerate(parts)])
+    readings = [readings_of(header, rows) for rows in parts]
+    if all(agree(*pair) for pair in combinations(parts, 2)):
+        assert (plan.doubt, read(plan)) == ("", union(readings))
+    else:
+        assert "agree only in part" in plan.doubt
+        assert read(plan) == sum(map(Counter, readings), Counter())
+
+
+def test_a_file_without_an_equal_row_counts_beside_two_that_agree(tmp_path):
+    logs = [[("a", START_S + n, 0.5, wind) for n in range(5)] for wind in (1, 1, 2)]
+    plan = planned([write(tmp_path / f"{n}.csv", WIDE, rows) for n, rows in enumerate(logs)])
+    assert (plan.doubt, read(plan)) == ("", Counter(readings_of(WIDE, logs[0] + logs[2])))
 
 
 @pytest.mark.integration
 @pytest.mark.parametrize("header", [LONG, WIDE], ids=["long", "wide"])
 def test_aggregates_mappers_workers_and_sql_get_the_union(header, tmp_path, monkeypatch):
     log = [("a", START_S + n // 2, "rain" if header == LONG else n // 2 + 0.5, n // 2) for n in range(40)]
-    parts = [log[:25], log[:10:-1], log[5:8]]
+    parts = [log[:26], log[:9:-1], log[4:8]]
     paths = [write(tmp_path / f"{n}.csv", header, rows) for n, rows in enumerate(parts)]
     expected = Counter(value for *_, value in readings_of(header, log))
 
@@ -134,12 +177,13 @@ def test_aggregates_mappers_workers_and_sql_get_the_union(header, tmp_path, monk
 def test_what_makes_two_rows_of_one_instant_equal(one, other, readings, rows, tmp_path):
     for name, text in {"a.csv": one, "b.csv": other}.items():
         (tmp_path / name).write_text("device,t_event," + text.replace("\n", f"\nbox,{START_S},") + "\n")
-    assert [read(planned([tmp_path], wanted)).total() for wanted in (BY_KIND, BY_ROW)] == [readings, rows]
+    plans = [planned([tmp_path], wanted) for wanted in (BY_KIND, BY_ROW)]
+    assert [(read(plan).total(), plan.doubt) for plan in plans] == [(readings, ""), (rows, "")]
 
 
 def test_exports_of_a_gateway_overlap_too(tmp_path):
     header = ("device", "sequence", "kind", "t_event", "payload")
-    log = [("a", n, "image", START_S, "wcHB") for n in range(9)]
+    log = [("a", n, "image", START_S + n, "wcHB") for n in range(9)]
     paths = [write(tmp_path / "a.jsonl", header, log[:6]), write(tmp_path / "b.jsonl", header, log[3:])]
     assert read(planned(paths)).total() == 9
 
@@ -155,8 +199,7 @@ def test_only_files_that_share_a_series_and_a_period_are_compared(tmp_path, monk
 
 @pytest.mark.parametrize("step", [1, -1], ids=["oldest first", "newest first"])
 @pytest.mark.parametrize("start", [0, 100, 195])
-def test_overlapping_files_without_devices_are_a_question(start, step, tmp_path, monkeypatch):
-    monkeypatch.setattr(prefixes, "_PART_BYTES_MIN", 300)
+def test_overlapping_files_without_devices_are_a_question(start, step, tmp_path):
     log = [(START_S + n, n % 9 + 0.5) for n in range(400)]
     write(tmp_path / "a.csv", ("t_event", "rain"), log[:200])
     write(tmp_path / "b.csv", ("t_event", "rain"), log[start:][::step])

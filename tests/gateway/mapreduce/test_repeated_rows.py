@@ -47,7 +47,6 @@ INPUTS = {
     "wide": {"a.csv": table("rain,wind", *(f"{row},7.5" for row in APPENDED))},
     "long": {"a.csv": table("device,kind,value", *LONG)},
     "with both headers": {"a.csv": table("rain", *APPENDED[:3]) + table("rain", *APPENDED[3:])},
-    "one instant at a header": {"a.csv": table("rain", *APPENDED[:3]) + table("rain", *APPENDED[4:])},
     "in opposite orders": {"a.csv": table("rain", *APPENDED[:3], "13,3", *APPENDED[2::-1])},
     "also in another file": {
         "a.csv": table("device,kind,value", *LONG),
@@ -74,9 +73,9 @@ INPUTS = {
     "tips": {"a.csv": table("rain", "10,2", "10,2", "11,3", "11,3")},
 }
 """Each has four rows, with 10 mm of rain."""
-CORRECTED = {
+CONFLICTING = {
     "mon.csv": table("device,rain,wind", "10,g,1,5", "11,g,2,6", "12,g,1,7"),
-    "tue.csv": table("device,rain,wind", "11,g,2,6", "12,g,4,7", "13,g,3,8"),
+    "tue.csv": table("device,rain,wind", "12,g,4,7", "13,g,3,8"),
 }
 
 
@@ -131,24 +130,6 @@ def test_an_import_stores_each_row_once(files, bytes_min, monkeypatch):
         assert answer("select count(*) from source")[1] == [(4,)]
 
 
-@pytest.mark.parametrize("bytes_min", [0, 1 << 20], ids=["by column", "by row"])
-@pytest.mark.parametrize(
-    "hours", [[*range(8), *range(7, 14)], [*range(13), 13, 12, 11]], ids=["one instant", "short and reversed"]
-)
-def test_a_regular_series_counts_each_instant_once(hours, bytes_min, monkeypatch):
-    monkeypatch.setattr(input_size, "COLUMNAR_BYTES_MIN", bytes_min)
-    monkeypatch.setattr(usual_rows, "FILE_BYTES_MIN", bytes_min)
-    paths = write({"a.csv": table("rain", *(f"{hour:02},{hour}" for hour in hours))})
-    assert job("resample", SUM, paths) == 91
-    assert job("resample", SUM | KEEP, paths) == sum(hours)
-    assert dict(run_local(MAPPER, paths).rows())["rain"] == 91
-    assert sql("select sum(value) from readings", paths) == 91
-    assert sql("select count(*) from source", paths) == 14
-    store = Store()
-    store.add(*paths)
-    assert store.job(source_of("resample", SUM))[0][-2:] == (14, 91)
-
-
 @pytest.mark.slow
 def test_dask_counts_a_repeated_stretch_once():
     assert job("resample", SUM, write(INPUTS["also in another file"]), "dask") == 10
@@ -182,7 +163,7 @@ def test_keep_counts_every_row():
 
 
 def test_clean_files_are_read_only_once(monkeypatch):
-    monkeypatch.delattr(planning, "repeats_of")
+    monkeypatch.delattr(planning, "within_files")
     paths = write({"a.csv": table("rain", "13,3", "12,4", "11,2", "10,1")})
     assert job("resample", SUM, paths) == sql("select sum(rain) from source", paths) == 10
     assert job("count", {}, paths) == sql("select count(*) from readings", paths) == 4
@@ -195,10 +176,10 @@ def test_a_corrected_download_within_one_file_is_a_question():
         lambda parameters: sql("select sum(rain) from source", paths, parameters),
         lambda parameters: sql("select sum(value) from readings", paths, parameters),
     ):
-        with pytest.raises(Ambiguous, match="line 6 has other values than line 4") as caught:
+        with pytest.raises(Ambiguous, match=r"line 5 equals a.csv line 3, .* line 4 differ") as caught:
             total({})
         assert [total(choice.parameters) for choice in caught.value.choices] == [11, 13]
-    with pytest.raises(InputError, match="--keep-conflicts"):
+    with pytest.raises(InputError, match="keep_conflicts=True"):
         InputFiles(paths, TableOptions(), keep_conflicts=False)
 
 
@@ -214,16 +195,16 @@ def test_a_corrected_download_within_one_file_is_a_question():
 def test_sql_stops_if_it_adds_up_values_about_which_files_disagree(query, is_large, monkeypatch):
     if is_large:
         monkeypatch.setattr(findings, "_ALL_EXAMPLES_READINGS_MAX", 0)
-    paths = write(CORRECTED)
-    with pytest.raises(Ambiguous, match=r"mon.csv line 4.*\n.*tue.csv line 3") as caught:
+    paths = write(CONFLICTING)
+    with pytest.raises(Ambiguous, match=r"mon.csv line 4.*\n.*tue.csv line 2") as caught:
         sql(query, paths)
-    assert [sql(query, paths, choice.parameters) for choice in caught.value.choices] == [11, 13]
+    assert [sql(query, paths, choice.parameters) for choice in caught.value.choices] == [11, 11]
 
 
 @pytest.mark.parametrize(
     ("query", "result"),
     [
-        ("select sum(value) from readings where kind = 'wind'", 26),
+        ("select sum(value) from readings where kind = 'wind'", 33),
         ("select rain from source order by rain desc limit 1", 4),
         ("select sum(rain) from source where filename = 'mon.csv'", 4),
         ("select sum(rain) from source where device = 'other'", None),
@@ -231,7 +212,7 @@ def test_sql_stops_if_it_adds_up_values_about_which_files_disagree(query, is_lar
     ],
 )
 def test_sql_runs_if_its_result_does_not_depend_on_the_disagreement(query, result):
-    assert sql(query, write(CORRECTED)) == result
+    assert sql(query, write(CONFLICTING)) == result
 
 
 def closed_log(counter, last_rain=""):

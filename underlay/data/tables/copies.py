@@ -57,15 +57,6 @@ class Copies(msgspec.Struct, frozen=True, omit_defaults=True):
         """Only the rows that are copies as a whole."""
         return Copies(self.rows, count=int.from_bytes(_bitmap(self.rows)).bit_count())
 
-    @classmethod
-    def of_lines(cls, lines: NDArray[Any]) -> Copies:
-        """Whole rows, by their distinct lines. There must be at least one."""
-        import numpy as np  # noqa: PLC0415 (devices without a file do not need it)
-
-        is_copy = np.zeros(lines.max() + 1, bool)
-        is_copy[lines] = True
-        return cls(pack_bitmap(np.packbits(is_copy, bitorder="little").tobytes()), count=len(lines))
-
     def plus(self, other: Copies) -> Copies:
         """The copies of both, which must be in different lines."""
 

@@ -173,14 +173,6 @@ def with_sections(path: Path, layout: Layout) -> Layout:
     return replace(layout, sections=tuple(sections), repeats_header=bool(repeat_line))
 
 
-@reads_file
-def later_header_lines(path: Path, layout: Layout) -> list[int]:
-    """The lines in which a header follows rows, as where a download was appended."""
-    if not (layout.repeats_header or layout.sections):
-        return []
-    return [line for line, _ in _later_headers(path, layout, recurring_heading(layout))]
-
-
 def _later_headers(path: Path, layout: Layout, heading: str) -> Iterator[tuple[int, tuple[str, ...]]]:
     """Yield the line and the names of each row that has the heading."""
     is_whole_cell = heading == layout.names[layout.time[0]]
