@@ -1,6 +1,6 @@
 """Reports each cause once for all files of an input.
 
-A diagnostic about a file often quotes an example, such as a truncated row. So 46 files with one defect have
+A diagnostic about a file often quotes an example, such as a malformed row. So 46 files with one defect have
 46 different texts, which `underlay.diagnostics.grouped` keeps apart. Here, diagnostics of different files
 have the same *cause* if they have the same code, the same column (`key`) and the same remedy (`hint`).
 An example therefore belongs in a diagnostic's message, and not in its hint.
