@@ -14,6 +14,7 @@ from gateway.mapreduce.compute import input_size
 from underlay.data.tables.ambiguity import Ambiguous
 from underlay.data.tables.detecting.time_zones import zones_in
 from underlay.data.tables.options import TableOptions
+from underlay.data.tables.schema_saving import common_schema
 from underlay.data.tables.series import layout_of
 
 pytestmark = pytest.mark.smoke
@@ -77,6 +78,13 @@ def test_days_follow_the_one_offset(tmp_path, notation, offset):
 def test_the_columnar_path_has_the_same_days(tmp_path, monkeypatch):
     monkeypatch.setattr(input_size, "COLUMNAR_BYTES_MIN", 0)
     assert sums(run(written(tmp_path, "cells", ["+05:30"] * 3))) == LOCAL_DAYS
+
+
+@pytest.mark.parametrize("notation", ["cells", "column", "heading"])
+def test_a_saved_schema_keeps_the_local_days(tmp_path, notation):
+    path = written(tmp_path, notation, ["+10:00"] * 3)
+    schema = common_schema({path: layout_of(path, TableOptions())}, TableOptions())
+    assert sums(run(path, table=TableOptions(schema=schema.toml()))) == LOCAL_DAYS
 
 
 def test_a_named_zone_is_one_zone_across_a_clock_change(tmp_path):

@@ -14,6 +14,7 @@ from underlay.data.tables.copies import EACH_FILE
 from underlay.data.tables.detecting.known_formats import known_formats
 from underlay.data.tables.detecting.partial_schemas import fits, matched
 from underlay.data.tables.detecting.schema_layouts import schema_of
+from underlay.data.tables.detecting.time_zones import zones_in
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.parsing.error_codes import option_word
@@ -55,6 +56,9 @@ def common_schema(files: dict[Path, Layout], options: TableOptions) -> Schema:
     """
     problems = []
     for schema, (source, *_) in schemas_of(files, options):
+        is_default_zone = schema.timezone == "UTC" and not options.timezone and not options.schema
+        if is_default_zone and set(zones_in(source, files[source])) - {"UTC"}:
+            schema = replace(schema, timezone="")  # it would override the days of the times' own offset
         try:
             with_schema = TableOptions(schema=schema.toml())
             apart = dict(zip(files, layouts_of(list(files), with_schema), strict=True))
