@@ -157,7 +157,7 @@ def _run_sql(
         plan = _with_copies(_plan_readings(paths, export, usage, rule), usage, same_instant)
     else:
         plan = _with_copies(plan_source(paths, table), usage, same_instant)
-    if file_zone is None and not table.timezone:
+    if file_zone is None and not table.timezone and (since or until or _may_use_times(usage, plan)):
         file_zone = day_zone(plan.tables, partial(_depends_on_zone, usage, bounds))
         if file_zone:
             return _run_sql(query, paths, table, since, until, at, casts, units, parameters, plan, file_zone)
@@ -189,6 +189,7 @@ def _run_sql(
                 replace(table, timezone=zone),  # for further columns of times
                 selection,
                 casts or {},
+                usage,
                 names_files=names_files,
                 limit=limit,
             )
@@ -379,6 +380,12 @@ def _load_readings(
     outcome = run(export, executor, replace(plan, has_marked_repeats=True), at=at)
     readings_of_export(database, folder, outcome.result)
     return outcome
+
+
+def _may_use_times(usage: QueryUsage, plan: InputPlan) -> bool:
+    headings = [layout.names[at].lower() for layout in plan.layouts if layout for at in layout.time]
+    names_time = any(map(usage.refers_to, ("time", *dict.fromkeys(headings))))
+    return names_time or usage.may_select_all() or usage.reads_calendar()
 
 
 def _depends_on_zone(usage: QueryUsage, bounds: dict[str, str | None], zone: str) -> bool:

@@ -23,6 +23,7 @@ from gateway.mapreduce.sql.cell_table import CellTable, is_present
 from gateway.mapreduce.sql.database import distinct_names
 from gateway.mapreduce.sql.source_codes import without_codes
 from gateway.mapreduce.sql.time_columns import CLOCK, DATE_FORMATS, DAY_LETTERS, keeps_clock_text, time_layout
+from gateway.mapreduce.sql.usage import QueryUsage
 from underlay.data import rules
 from underlay.data.tables.columns.column_types import type_of
 from underlay.data.tables.layout import Field, Layout
@@ -43,15 +44,17 @@ def typed_columns(
     options: TableOptions,
     known: dict[int, str] | None = None,
     files: Sequence[Layout] = (),
+    usage: QueryUsage | None = None,
 ) -> tuple[list[str], list[Diagnostic]]:
     """Return an SQL expression for each column, named by its heading, and the warnings.
 
     `known` maps column indexes to expressions that the caller has already chosen. `files` has the
-    layout of each file in `cells`, for their error codes.
+    layout of each file in `cells`, for their error codes. Raises Ambiguous if the query of `usage` names a
+    column whose numbers, such as `3,301`, have two meanings. Any other such column stays text.
     """
     known = known or {}
     names = distinct_names(name or f"column{at + 1}" for at, name in enumerate(layout.names))
-    columns = [_Column(cells, layout, options, at, name) for at, name in enumerate(names)]
+    columns = [_Column(cells, layout, options, at, name, usage) for at, name in enumerate(names)]
     typed = [known.get(at) or column.typed() for at, column in enumerate(columns)]
     expressions = []
     for at, column in enumerate(columns):
@@ -68,7 +71,16 @@ def _is_bigint(number: float) -> bool:
 class _Column:
     """One column. Each method `_as_...` returns an expression, or None if the type does not apply."""
 
-    def __init__(self, cells: CellTable, layout: Layout, options: TableOptions, at: int, name: str) -> None:
+    def __init__(
+        self,
+        cells: CellTable,
+        layout: Layout,
+        options: TableOptions,
+        at: int,
+        name: str,
+        usage: QueryUsage | None,
+    ) -> None:
+        self._usage = usage
         self._cells = cells
         self._layout = layout
         self._options = options
@@ -208,6 +220,8 @@ class _Column:
         try:
             return decimal_sign(fractions, self._layout.separator)
         except InputError as error:
+            if self._usage and self._usage.refers_to(self.name.lower()):
+                raise
             self._warn(rules.AMBIGUOUS_NUMBER, _stays_text(error))
             return None
 

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from gateway.mapreduce.columnar.chunks import Table
 from gateway.mapreduce.data.bad_rows_limit import BadRowsLimit
-from gateway.mapreduce.inputs.splits import BadFile, InputPlan, Selection
+from gateway.mapreduce.inputs.splits import BadFile, InputPlan, Selection, as_bad_file
 from gateway.mapreduce.output.parquet import literal, quoted
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
 from gateway.mapreduce.sql.bad_rows import BadRows
@@ -17,6 +17,7 @@ from gateway.mapreduce.sql.cell_table import CellTable, load_cells
 from gateway.mapreduce.sql.column_types import typed_columns
 from gateway.mapreduce.sql.database import distinct_names
 from gateway.mapreduce.sql.time_columns import keeps_clock_text
+from gateway.mapreduce.sql.usage import QueryUsage
 from underlay.data import rules
 from underlay.data.tables.causes import once_per_cause
 from underlay.data.tables.options import TableOptions
@@ -35,6 +36,7 @@ def source_of_files(
     options: TableOptions,
     selection: Selection,
     casts: dict[str, str],
+    usage: QueryUsage,
     *,
     names_files: bool,
     limit: BadRowsLimit,
@@ -62,9 +64,9 @@ def source_of_files(
         cast_columns = {
             at: casts[name].format(f"c{at}") for at, name in enumerate(layout.names) if name in casts
         }
-        columns, warnings = typed_columns(
-            cells, layout, options, cast_columns, [table.layout for table in tables]
-        )
+        layouts = [table.layout for table in tables]
+        with as_bad_file():
+            columns, warnings = typed_columns(cells, layout, options, cast_columns, layouts, usage)
         if names_files:
             files = ", ".join(literal(table.split.name) for table in tables)
             columns.append(f"[{files}][file + 1] AS {file_column}")

@@ -6,6 +6,7 @@ import pytest
 
 import birdhouse
 from gateway.mapreduce.api import job_sql
+from underlay.data.tables.ambiguity import Ambiguous
 from underlay.data.tables.options import TableOptions
 from underlay.errors import InputError
 
@@ -112,6 +113,20 @@ def test_unclear_dates_and_numbers_stay_text():
         ["ambiguous-time", "ambiguous-number"],
     )
     assert any("--time-format dmy or --time-format mdy" in str(found) for found in outcome.diagnostics)
+
+
+@pytest.mark.parametrize(
+    "query", ["select sum(voltage) from source", 'select 2 * max("Voltage") - 2 from source']
+)
+@pytest.mark.parametrize("header", ["time,Voltage,n", "site,Voltage,n"])
+def test_a_query_that_names_unclear_numbers_asks_what_they_mean(header, query):
+    starts = ["2025-06-01T00:00Z", "2025-06-01T00:01Z"] if "time" in header else ["north", "south"]
+    text = f'{header}\n{starts[0]},"3,250",1\n{starts[1]},"3,500",2\n'
+    with pytest.raises(Ambiguous, match="'3,250' can be 3250 or") as question:
+        run(query, text)
+    answers = [rows(run(query, text, decimal=choice.options.decimal)) for choice in question.value.choices]
+    assert answers == ([[(6750,)], [(6.75,)]] if "sum" in query else [[(6998,)], [(5,)]])
+    assert rows(run("select sum(n) from source", text)) == [(3,)]
 
 
 @pytest.mark.parametrize(
