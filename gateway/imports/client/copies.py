@@ -8,8 +8,8 @@ There are three cases:
 - In any other case the key is *shared*, for example if one file has the same row twice. Equal readings within
   a file are numbered as *copies* 0, 1, 2 and so on, so that the store can keep them all.
 
-`gateway.storage.identity` says when two readings are equal. The stretches of rows that a file repeats never
-get here (`checking`).
+`gateway.storage.identity` says when two readings are equal. The downloads that a file has twice never get
+here, and files that agree only in part only with the user's consent (`downloads`).
 """
 
 from __future__ import annotations

@@ -90,10 +90,10 @@ def test_readings_in_order_are_not_compared(tmp_path, monkeypatch):
 def test_events_may_share_an_instant_but_copies_in_another_file_are_left_out(tmp_path):
     source = with_table(job(), TableOptions(shape="events"))
     rows = [f"a,t,{START_S},{cells}" for cells in ("1,owl", "1,owl", "2,tit")]
-    paths = [write(tmp_path / f"{n}.csv", rows[n:], HEADER[:-1] + ",bird\n") for n in (0, 2)]
+    paths = [write(tmp_path / f"{n}.csv", rows, HEADER[:-1] + ",bird\n") for n in (0, 2)]
     assert not warnings(source, paths[0])
     (warning,) = warnings(source, *paths)
-    assert warning.message == "left out the copies in 1 row of 2.csv"
+    assert warning.message == "left out the copies in 3 rows of 2.csv"
 
 
 def test_two_values_at_one_instant_in_distant_splits_stop_the_job(tmp_path):
