@@ -17,7 +17,9 @@ from gateway.api_client import ApiClient
 from gateway.cluster.config import DEFAULT_FOLDER
 from gateway.imports.client.capacity import check_room
 from gateway.imports.client.checking import InputFiles
+from gateway.imports.client.columns import gathered
 from gateway.imports.client.conflicts import check_conflicts, delete_outdated, find_outdated
+from gateway.imports.client.dated_gaps import gap_observations, stored_runs
 from gateway.imports.client.history import admin_client
 from gateway.imports.client.results import ImportFailed, ImportResult, OnProgress, Progress
 from gateway.imports.client.sorting import SortedReadings
@@ -144,6 +146,9 @@ def run_import(
             report([*inputs.diagnostics(result.readings), *_about_bad_rows(result)])
             if client is None or not result.readings:
                 return result
+            runs = stored_runs(inputs.tables, reader.series)
+            for gaps in gathered(gap_observations(runs, entries)):
+                readings.add(len(inputs.files), gaps)
             check_units(client, reader.units)
             if not keep_conflicts and not replace:
                 check_conflicts(client, readings)
@@ -156,6 +161,7 @@ def run_import(
                 sources=_sources(inputs, series, source),
                 tables=reader.imported_tables(),
                 interval_series=tuple(sorted(reader.interval_series)),
+                dated_runs=tuple(runs),
             )
             import_id = begin(client, description, readings.digest.digest(), entries, announce)
             stored, replaced = _store(

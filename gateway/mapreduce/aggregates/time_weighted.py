@@ -8,7 +8,7 @@ All arithmetic is exact, and the result is rounded once.
 from __future__ import annotations
 
 from abc import abstractmethod
-from collections.abc import Hashable, Iterable
+from collections.abc import Hashable, Iterable, Iterator
 from fractions import Fraction
 from math import inf, isnan
 from typing import Any, Literal, NamedTuple
@@ -28,6 +28,7 @@ from gateway.mapreduce.aggregates.exact import (
 from gateway.mapreduce.aggregates.ordered import OrderedAggregate, Points, SortedPoints, are_sorted, double
 from gateway.mapreduce.aggregates.windows import UNITS_S
 from underlay.data.meaning import STATES
+from underlay.data.tables.checking.dated_gaps import GAP_DELAY_S
 from underlay.durations import duration_s
 
 NO_VALUE = -inf
@@ -327,7 +328,7 @@ def span_of(readings: SortedPoints, hold_max_s: float, *, as_switch: bool = Fals
     integral = covered = 0
     first_s = inf
     points = None
-    for block in readings.blocks():
+    for block in _with_dated_gaps(readings, hold_max_s):
         # Start with the previous block's last reading, whose value holds into this block.
         points = block if points is None else np.concatenate([points[-1:], block])
         first_s = min(first_s, points.item(0, 0))
@@ -345,6 +346,28 @@ def span_of(readings: SortedPoints, hold_max_s: float, *, as_switch: bool = Fals
     if as_switch and last_value != NO_VALUE:
         last_value = float(last_value != 0)
     return Span(first_s, last_s, last_value, integer_bytes(integral), integer_bytes(covered))
+
+
+def _with_dated_gaps(readings: SortedPoints, hold_max_s: float) -> Iterator[Points]:
+    """Yield blocks in which the last reading before a gap between dated files has no value.
+
+    The markers of such gaps are removed. They have no effect if the job says how long a value holds.
+    """
+    markers_s = np.concatenate([[], *(block[block[:, 1] == NO_VALUE, 0] for block in readings.blocks())])
+    if not len(markers_s):
+        yield from readings.blocks()
+        return
+    removed_s = np.empty(0)
+    for block in readings.blocks():
+        times_s, values = block.T
+        is_last = (values != NO_VALUE) & np.isin(times_s + GAP_DELAY_S, markers_s)
+        removed_s = np.append(removed_s, [times_s[is_last] + GAP_DELAY_S, times_s[is_last] + 2 * GAP_DELAY_S])
+        is_kept = (values != NO_VALUE) | ~np.isin(times_s, removed_s)
+        if hold_max_s == inf:
+            is_revoked = np.isin(times_s + 2 * GAP_DELAY_S, markers_s)
+            values = np.where(is_last & ~is_revoked, NO_VALUE, values)
+        if is_kept.any():
+            yield np.column_stack([times_s, values])[is_kept]
 
 
 def _held_ticks(times_s: NDArray[np.float64], hold_max_s: float) -> tuple[NDArray[Any], int]:

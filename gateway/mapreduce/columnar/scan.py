@@ -140,7 +140,7 @@ def _shared_layout(table: Table) -> Layout:
     stored = replace(
         table.layout, packing="", encoding="", first_line=0, sections=(), repeats_header=False, diagnostics=()
     )
-    return replace(stored, device_name="", device_prefix=prefix, second_pass=(), copies=None)
+    return replace(stored, device_name="", device_prefix=prefix, gaps_after=(), second_pass=(), copies=None)
 
 
 def _pieces(

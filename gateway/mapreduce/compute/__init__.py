@@ -15,5 +15,5 @@ Start with `tasks`, whose arguments and outcomes are in `requests`.
 - Which directions are in radians? `radians`.
 - What does its format warn of? `format_watch`.
 - Does the result depend on the splits? `check` and `job_globals`.
-- Do the times of its files end intervals? `interval_files`.
+- Do the times of its files end intervals? `interval_files`. Do dated files have gaps? `dated_runs`.
 """

@@ -26,6 +26,7 @@ from gateway.mapreduce.columnar.scan import Wanted, obstacle, scan
 from gateway.mapreduce.columnar.stored import StoredPiece, TakesPieces, scan_stored
 from gateway.mapreduce.columnar.summary import Summarizer, Summary
 from gateway.mapreduce.compute.check import Sample
+from gateway.mapreduce.compute.dated_runs import gap_records
 from gateway.mapreduce.compute.files import OnSkipped, place_of, records_of_file
 from gateway.mapreduce.compute.format_watch import with_format_facts
 from gateway.mapreduce.compute.input_size import budget_of, database_mb, is_worth_columns
@@ -335,6 +336,10 @@ class MapAttempt:
             with suppress(FileNotFoundError), Counters(), self._scratch.reading(split + FOLLOWING) as file:
                 following = list(self._view.records(file, self._job.source))
                 self._series.end_piece(following)
+        else:
+            for record in filter(self._job.source.takes(), gap_records(split, self._wanted)):
+                with suppress(TypeError, ValueError, KeyError):  # the job's key may need a value
+                    collector.take(record)
         left_out = self._left_out
         records = (left_out.records_at_limit or self._records) + in_batches
         failure = left_out.failure(records)

@@ -27,7 +27,7 @@ from gateway.mapreduce.model.grouping import Field, Grouping
 from gateway.mapreduce.model.job import Job
 from gateway.mapreduce.model.query import ATTRIBUTES, FILTERED, VALUE
 from gateway.observations.formats.values import times_in
-from gateway.observations.readings import JPEG_START, is_event, json_value, value_candidates
+from gateway.observations.readings import GAP_PAYLOAD, JPEG_START, is_event, json_value, value_candidates
 from gateway.observations.validation import UNNUMBERED_MIN
 from underlay.data import meaning
 from underlay.data.meaning import is_one_of, key_of, names_a_source
@@ -139,7 +139,7 @@ class StoredSeries:
         return dict(counted_warnings)
 
     def _add_record(self, record: Record, *, counts_as_reading: bool = True) -> None:
-        if is_event(record.payload):
+        if is_event(record.payload) or record.payload == GAP_PAYLOAD:
             return
         value = record.value
         if value is None and not value_candidates(record.payload):

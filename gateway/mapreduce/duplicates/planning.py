@@ -20,6 +20,7 @@ from msgspec.structs import replace
 
 from gateway.mapreduce.aggregates import Distinct, First, Last, Max, Min
 from gateway.mapreduce.compute.findings import Findings
+from gateway.mapreduce.compute.dated_runs import with_dated_gaps
 from gateway.mapreduce.compute.interval_files import check_intervals
 from gateway.mapreduce.data.errors import JobFailed
 from gateway.mapreduce.duplicates.agreement import across_files, within_files
@@ -67,6 +68,7 @@ def plan_job(
     plan = plan_inputs(inputs, expected)
     if not plan.is_compared:
         check_intervals(source, plan)
+        plan = with_dated_gaps(load(source), plan)
     rule = source.parameters.get(SAME_INSTANT_PARAMETER)
     if rule == "keep":
         return replace(plan, is_compared=True, has_marked_repeats=True)

@@ -18,6 +18,7 @@ from msgspec.structs import asdict, replace
 from gateway.storage.import_records.tables import ImportedTable, merged
 from gateway.storage.script import ROUTE_BY_KEY, Script, read_range
 from kv.transactions import Transaction
+from underlay.data.tables.checking.dated_gaps import Run
 from underlay.data.tables.options import TableOptions
 from underlay.messages import Message
 
@@ -61,6 +62,8 @@ class ImportDescription(msgspec.Struct, frozen=True, kw_only=True):
     """For SQL's `source`."""
     interval_series: tuple[tuple[str, str], ...] = ()
     """The devices and kinds whose times end intervals, according to imported exports."""
+    dated_runs: tuple[Run, ...] = ()
+    """The periods that its dated files cover, so that a later import finds the gaps next to them."""
 
     @property
     def files(self) -> list[str]:

@@ -155,6 +155,8 @@ class Layout(msgspec.Struct, frozen=True, omit_defaults=True):
     Imports and time-weighted jobs set this. An export then gives its gap records too.
     See `cells.GAP_FIELDS` and `cells.EMPTY_CELLS`.
     """
+    gaps_after: tuple[tuple[str, str, float], ...] = ()
+    """For a time-weighted job: the device, kind and time of each reading before a gap (`dated_gaps`)."""
     skip_rules: tuple[SkipRule, ...] = ()
     comma_in_time: bool = False
     """Whether an unquoted comma stands between the date and the time of day. See `row_repairs`."""

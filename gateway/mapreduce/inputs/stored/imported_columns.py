@@ -64,17 +64,17 @@ class RowView:
                 yield from map(self._watched, self._stored.selected([observation], takes))
 
         instant = attrgetter("id.device", "t_event", "id.sequence")
-        for _, of_instant in groupby(sorted(joinable, key=instant), instant):
+        labels: dict[str, dict[str, Any]] = {}  # of each device's latest row
+        for (device, _, _), of_instant in groupby(sorted(joinable, key=instant), instant):
             observations = {Exported.of(Record.of(observation)): observation for observation in of_instant}
-            labels: dict[str, Any] = {}
             for row in self._builder.rows(list(observations)):
                 if isinstance(row, TableRow):
-                    labels = self._tables[row.table].labels(row)
+                    labels[device] = self._tables[row.table].labels(row)
                     yield from self._tables[row.table].records(row, observations, takes, watch)
                 else:
                     for record in self._stored.selected([observations[row]], takes):
                         if is_gap_record(record):
-                            record.fields = labels | record.fields
+                            record.fields = labels.get(device, {}) | record.fields
                         yield self._watched(record)
 
     def _watched(self, record: Record) -> Record:
@@ -189,11 +189,13 @@ class _TableView:
         yield from records
 
     def labels(self, row: TableRow) -> dict[str, Any]:
-        """The cells by which a job may group or filter the gap records of a row."""
-        if not self._layout.gaps:
+        """The cells by which a job may group or filter the gap records in and after a row."""
+        if not self._wanted.gaps:
             return {}
         fields = [field for field in self._named if field.at not in self._aggregated]
-        return {field.name: self._parsers[field](row.cells[field.at]) for field in fields}
+        labels = {field.name: self._parsers[field](row.cells[field.at]) for field in fields}
+        # In a long table, a gap record stands for all values of its row.
+        return labels if self._table.layout.wide else labels | dict.fromkeys(self._wanted.aggregated)
 
     def _reading(self, observation: Observation, row: TableRow) -> Record:
         """Return a reading as a record, in the file's unit if the job inspects its column.

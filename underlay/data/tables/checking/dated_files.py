@@ -83,6 +83,13 @@ def shared_name(path: Path) -> str:
     return name_of(undated(os.path.abspath(path)).rpartition("/")[2])
 
 
+def loggers_of(paths: Iterable[Path]) -> dict[Path, str]:
+    """The `shared_name` of each file that is dated, or that differs from a dated one only in the date."""
+    absolute = {path: os.path.abspath(path) for path in paths}
+    dated = {undated(name) for name in absolute.values() if has_date(name)}
+    return {path: shared_name(path) for path, name in absolute.items() if undated(name) in dated}
+
+
 def is_named_after_file(path: Path, layout: Layout) -> bool:
     """Whether a table with times has no other name for its device than its file's."""
     if layout.device >= 0 or not layout.time or layout.is_set_apart:
