@@ -21,7 +21,6 @@ from gateway.mapreduce.output.copies import dropped_copies
 from underlay.data.tables.causes import once_per_cause
 from underlay.data.tables.checking.doubtful_codes import about_codes
 from underlay.data.tables.checking.file_devices import about_file_devices
-from underlay.data.tables.checking.successive_files import device_spans
 from underlay.data.tables.columns.views import Wanted, as_rows
 from underlay.data.tables.detecting.headers import header_line_of
 from underlay.data.tables.detecting.untimed import about_unread_times
@@ -81,11 +80,10 @@ def print_look(
         options = TableOptions(schema=str(schema_file))
     else:
         schemas = schemas_of(files, options)
-    spans = device_spans((series.device, series.first_s, series.last_s) for series in survey.series)
     diagnostics = visible(
         [
             *_file_diagnostics(files, labels, options),
-            *about_file_devices(files, options, spans),
+            *about_file_devices(files, options),
             *dropped_copies(counted_once),
             *_survey_diagnostics(survey, names),
             *about_codes(list(files.values())),

@@ -30,7 +30,6 @@ from underlay.data.tables.checking.profile import (
     text_hashes,
     turns,
 )
-from underlay.data.tables.checking.successive_files import device_spans
 
 ERAS_S = (-inf, -5_364_662_400, 0, 31_536_000, 315_532_800, 4_102_444_800, inf)
 """The boundaries of the eras in which times are counted: the years 1800, 1970, 1971, 1980 and 2100."""
@@ -98,8 +97,6 @@ class Findings(msgspec.Struct):
     examples: list[int] = []
     """The hashes of such instants and their series. The readings are in `example_files`."""
     example_files: list[FileSplit] = []
-    file_spans: dict[str, tuple[float, float]] = {}
-    """The first and the last time of each device that is named after its file."""
     has_unordered_events: bool = False
     """Whether the input has events, and the time of a series may go both forward and back."""
     has_one_kind_per_device: bool = False
@@ -170,10 +167,6 @@ class InputProfile:
         has_events = any(file.layout and file.layout.shape == "events" for file in self._files)
         findings.has_unordered_events = has_events and bool(turns(table).any())
         findings.has_one_kind_per_device = len({device for device, _ in self._profile.rows}) == len(table)
-        file_devices = {file.layout.device_name for file in self._files if file.layout}
-        devices = (device for device, _ in self._profile.rows)
-        spans = zip(devices, table["first_s"].tolist(), table["last_s"].tolist(), strict=True)
-        findings.file_spans = device_spans(span for span in spans if span[0] in file_devices)
         if self.has_suspects:
             self._compare(points, findings)
         return findings

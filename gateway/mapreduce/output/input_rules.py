@@ -88,12 +88,12 @@ def check_input(
 
 
 def _file_devices(source: JobSource, findings: Findings) -> Iterator[Diagnostic]:
-    """Point out files that became devices, if their columns, names or times suggest other devices."""
+    """Point out files that became devices, if their columns suggest other devices."""
     job = load(source)
     if "device" not in wanted_of(source, job).attributes:
         return
     layouts = {file.file: file.layout for file in findings.files if file.layout}
-    yield from about_file_devices(layouts, job.table, findings.file_spans)
+    yield from about_file_devices(layouts, job.table)
 
 
 def _about_conflicts(source: JobSource, findings: Findings, keep_flag: str) -> Diagnostic:

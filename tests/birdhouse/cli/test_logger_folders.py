@@ -1,7 +1,6 @@
 """A logger's files as they come: a file for each day, a broken line, or no header."""
 
 import json
-import shlex
 from pathlib import Path
 
 import pytest
@@ -103,27 +102,6 @@ def test_a_pattern_joins_the_files_of_each_device(pattern):
     query = "select device, count(*), avg(value) from readings group by 1 order by 1"
     assert sql(query, device=pattern) == ([("north", 6, 12.5), ("south", 6, 22.5)], ())
     assert job("count", device=pattern) == ([("north", 6), ("south", 6)], ())
-
-
-@pytest.mark.parametrize("pattern", LAYOUTS)
-@pytest.mark.parametrize("reader", READERS)
-def test_files_that_follow_each_other_get_the_option(reader, pattern):
-    write_days(LAYOUTS[pattern])
-    hint = f"If they come from 'north', 'south', use --device {shlex.quote(pattern)}."
-    assert hint in " ".join(read(reader).output.split())
-    joined = read(reader, "--device", pattern)
-    assert joined.exit_code == 0
-    assert "files-as-devices" not in joined.output
-
-
-def test_the_downloads_of_one_logger_get_a_name():
-    write_days("download{day}.csv", devices=["box"])
-    assert "If they come from one device, use --device NAME." in " ".join(read("job").output.split())
-
-
-def test_files_of_the_same_period_get_no_hint():
-    write_days("{device}_may.csv", days=[1])
-    assert "files-as-devices" not in read("job").output
 
 
 def test_a_saved_schema_keeps_the_pattern():

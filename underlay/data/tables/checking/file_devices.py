@@ -14,8 +14,6 @@ from pathlib import Path
 
 from underlay.data import rules
 from underlay.data.tables.checking.series_rules import device_option, names_nothing
-from underlay.data.tables.checking.successive_files import about_successive_files
-from underlay.data.tables.checking.time_spans import Span
 from underlay.data.tables.columns.devices import may_name_devices
 from underlay.data.tables.detecting.headers import first_rows, has_data
 from underlay.data.tables.layout import Layout
@@ -25,13 +23,8 @@ from underlay.diagnostics import Diagnostic
 _SAMPLED_FILES = 6
 
 
-def about_file_devices(
-    files: Mapping[Path, Layout], options: TableOptions, spans: Mapping[str, Span] | None = None
-) -> Iterator[Diagnostic]:
-    """Give an option that could name the devices better, unless the user has said what they are.
-
-    It names a column, or else joins files whose times follow each other. `spans` has those, by device.
-    """
+def about_file_devices(files: Mapping[Path, Layout], options: TableOptions) -> Iterator[Diagnostic]:
+    """Offer a column that could name the devices, unless the user has said what they are."""
     if options.device or options.schema:
         return
     column = device_column(files)
@@ -46,8 +39,6 @@ def about_file_devices(
             f"If the column {layout.names[at]!r} names the devices, "
             f"use --columns {shlex.quote(device_option(layout, [at]))}.",
         )
-    elif spans:
-        yield from about_successive_files(files, spans)
 
 
 def device_column(files: Mapping[Path, Layout]) -> tuple[Layout, int] | None:
