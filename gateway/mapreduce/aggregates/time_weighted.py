@@ -311,18 +311,6 @@ class _HeldCoverage(_HeldSwitch):
         return self.coverage
 
 
-def extremes_of(readings: SortedPoints) -> dict[str, float | None]:
-    """The `min` and `max` of a window's readings, and the `last` one, which holds into the next window."""
-    least, most, last = inf, -inf, NO_VALUE
-    for block in readings.blocks():
-        values = block[:, 1]
-        least = values.min(initial=least, where=values != NO_VALUE).item()
-        most = values.max(initial=most).item()
-        last = values.item(-1)
-    found = {"min": least, "max": most, "last": last}
-    return {name: value if abs(value) < inf else None for name, value in found.items()}
-
-
 def span_of(readings: SortedPoints, hold_max_s: float, *, as_switch: bool = False) -> Span | None:
     """Integrate from the first to the last reading, if there are any. A switch is 1 unless it is 0."""
     integral = covered = 0
