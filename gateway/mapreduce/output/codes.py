@@ -27,10 +27,13 @@ def check_codes(source: JobSource, findings: Findings) -> list[Diagnostic]:
 
     def is_read(layout: Layout, code: Code, reading: Wanted = wanted) -> bool:
         kind = kind_of(layout, code)
-        if code.kind and takes_kind and not takes_kind(layout.kind_aliases.get(kind, kind)):
-            return False
-        if layout.wide and kind and not reading.kinds and not reading.columns:
+        is_selected = not takes_kind or takes_kind(layout.kind_aliases.get(kind, kind))
+        if layout.wide and kind and is_selected:
             return True  # a code is no record, which changes even a count
+        if code.kind and layout.value_aliases and "value" not in reading.attributes:
+            return kind in layout.value_aliases
+        if code.kind and not is_selected:
+            return False
         return is_import or code.at in columns_read(layout, reading)
 
     def is_needed(layout: Layout, code: Code) -> bool:

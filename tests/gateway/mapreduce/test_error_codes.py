@@ -178,6 +178,13 @@ def test_each_column_of_a_job_can_bring_the_question(others, columns, threshold,
     assert row["co2"] == sum(co2)
 
 
+def test_a_job_that_names_a_kind_as_a_column_is_not_asked_about_other_kinds():
+    written("time,kind,value\n1,co2,420\n2,co2,999\n1,wind,3\n2,wind,4\n")
+    text = "job = Observations().key('device').aggregate(total=('wind', Sum()))"
+    ((_, row),) = outcome_of(JobSource("own", "own.py", IMPORT + text)).result.rows()
+    assert row["total"] == 7
+
+
 def test_an_answer_applies_only_to_its_column():
     written(wide("Temperature (°C),humidity", ["10,80", "85,85", "12,90"]))
     query = 'select avg("Temperature (°C)"), avg(humidity) from source'
