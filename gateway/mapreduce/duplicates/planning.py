@@ -19,8 +19,8 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from gateway.mapreduce.aggregates import Distinct, First, Last, Max, Min
-from gateway.mapreduce.compute.findings import Findings
 from gateway.mapreduce.compute.dated_runs import with_dated_gaps
+from gateway.mapreduce.compute.findings import Findings
 from gateway.mapreduce.compute.interval_files import check_intervals
 from gateway.mapreduce.data.errors import JobFailed
 from gateway.mapreduce.duplicates.agreement import across_files, within_files

@@ -8,6 +8,7 @@ import pytest
 from birdhouse import TableOptions
 from gateway.mapreduce.api.job_runs import run, source_of
 from gateway.mapreduce.api.job_sql import run_sql
+from gateway.mapreduce.output.copies import COUNT_ALL, COUNT_ONCE
 from tests.launcher import invoke
 from tests.underlay.data.workbooks import csv_file, day_file, table
 from underlay.data.tables.ambiguity import Ambiguous
@@ -121,14 +122,16 @@ def test_downloads_that_agree_are_one_device():
 
 
 @pytest.mark.parametrize(
-    ("folders", "corrected"), [("2025_03 2025_04 2025_05", 7), ("a b c", 0)], ids=["corrected", "undated"]
+    ("folders", "corrected", "choices"),
+    [("2025_03 2025_04 2025_05", 7, [COUNT_ONCE, COUNT_ALL]), ("a b c", 0, ["pond", "{file}"])],
+    ids=["corrected", "undated"],
 )
-def test_doubtful_downloads_stop_even_a_result_by_device(folders, corrected):
+def test_doubtful_downloads_stop_even_a_result_by_device(folders, corrected, choices):
     downloads(folders, corrected=corrected)
     for compute in (counts, lambda: run(source_of("count", {}), "local", ["."])):
         with pytest.raises(Ambiguous) as raised:
             compute()
-        assert [choice.options.device for choice in raised.value.choices] == ["pond", "{file}"]
+        assert [choice.options.device or choice for choice in raised.value.choices] == choices
 
 
 @pytest.mark.parametrize("folders", [("siteA", "siteB"), ("2025-03-01", "2025-03-02")])

@@ -1,4 +1,4 @@
-"""Finds whether two downloads have the same readings in the period that both cover."""
+"""Finds whether two downloads have an equal reading. The search for copies asks if others differ."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from underlay.data.tables.parsing.rows import Reading, readings
 
 
 def agree(one: dict[Path, Layout], other: dict[Path, Layout], period: Span) -> bool:
-    """Whether two files share instants in `period`, and one has all readings of the other at those.
+    """Whether two files have an equal reading in `period`.
 
     Each is given as its tables, because a workbook may have several.
     """
@@ -27,15 +27,11 @@ def agree(one: dict[Path, Layout], other: dict[Path, Layout], period: Span) -> b
         np.concatenate(list(each_file(_hashes, tables, tables.values(), repeat(period))))
         for tables in (one, other)
     )
-    left = left[np.isin(left[:, 0], right[:, 0])]
-    right = right[np.isin(right[:, 0], left[:, 0])]
-    if not len(left):
-        return False
-    return bool(np.isin(left[:, 1], right[:, 1]).all() or np.isin(right[:, 1], left[:, 1]).all())
+    return bool(np.isin(left, right).any())
 
 
 def _hashes(path: Path, layout: Layout, period: Span) -> NDArray[np.uint64]:
-    """For each reading in `period`, a hash of its kind and time, and a hash that includes its value."""
+    """For each reading in `period`, a hash of its time, kind and value."""
     first_s, last_s = period
     times_s, kinds, values = array("d"), array("Q"), array("Q")
     for row in readings(layout, blocks(path, layout), Reading, on_bad=lambda *_: None):
@@ -45,4 +41,4 @@ def _hashes(path: Path, layout: Layout, period: Span) -> NDArray[np.uint64]:
             value = float(row.value) if isinstance(row.value, int) else row.value
             values.append(crc32(ascii(value).encode()))
     columns = [np.frombuffer(column, np.uint64) for column in (times_s, kinds, values)]
-    return np.column_stack([hashed(columns[:2]), hashed(columns)])
+    return hashed(columns)

@@ -6,7 +6,7 @@ The device has the files' name without the date. If nothing else is left, it has
     meter/2025-03-01.csv, meter/2025-03-02.csv      meter
     meter/2025/03/31.csv, meter/2025/04/01.csv      meter
 
-Only files of one name may overlap, and they must agree there. They are downloads of one logger.
+Only files of one name may overlap, and they must share a reading. They are downloads of one logger.
 
     2025-03/pond.csv, 2025-04/pond.csv              pond
 
