@@ -47,7 +47,7 @@ def within_files(
     tables: Sequence[Compared], workspace: Workspace, *, unites: bool
 ) -> tuple[dict[int, Copies], str]:
     """Compare the downloads within each file. Raises BadFile."""
-    copies = {}
+    copies: dict[int, Copies] = {}
     doubts = []
     for table, spans in list(downloads_within(tables, workspace)):
         rows = first_rows(table.file.file, table.layout) if not table.layout.native else []
@@ -74,7 +74,8 @@ def _connected(pairs: Iterable[tuple[int, int]]) -> dict[int, int]:
     for one, other in pairs:
         if other not in members.get(one, ()):
             group = members.get(one, {one}) | members.get(other, {other})
-            members |= dict.fromkeys(sorted(group), group)
+            for number in sorted(group):
+                members[number] = group
     return {number: min(group) for number, group in members.items()}
 
 

@@ -53,7 +53,8 @@ class Downloads:
         """The download of each row: the last one of its series that begins at or above it."""
         count = len(self._beginnings)
         keys = self._series.searchsorted(series) * count + self._beginnings.searchsorted(rows, "right")
-        return self._beginnings[self._keys[self._keys.searchsorted(keys) - 1] % count]
+        downloads: Integers = self._beginnings[self._keys[self._keys.searchsorted(keys) - 1] % count]
+        return downloads
 
 
 class Overlap:

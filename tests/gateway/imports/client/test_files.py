@@ -132,7 +132,7 @@ LOGS = {
 @pytest.mark.parametrize("log", LOGS)
 def test_events_keep_their_rows_headings_and_types(service, tmp_path, log):
     header, lines = LOGS[log]
-    path = write(tmp_path / "log.csv", "\n".join([header, *lines, lines[0], ""]))
+    path = write(tmp_path / "log.csv", "\n".join([header, lines[0], *lines, ""]))
     write(tmp_path / "empty.csv", "")
     assert import_files(tmp_path, service.folder).new == 4
     write(path, "\n".join([header, *lines[::-1], lines[0], lines[0], ""]))
@@ -376,7 +376,7 @@ def test_the_command_counts_and_locates_bad_rows(service, tmp_path):
         (
             "b.csv",
             HEADER + rows("refused", range(4)) + "refused,temperature,1700000004,9\n",
-            "--keep-conflicts",
+            "keep_conflicts=True",
         ),
         ("b.json", '[{"time":1700000000,"value":1},\n{"time":]', "line 2"),
         ("b.csv", "name,colour\nx,red\n", "column"),
@@ -392,7 +392,8 @@ def test_one_refused_file_keeps_all_out_of_the_store(service, tmp_path, name, te
 
 
 def test_equal_neighbours_within_one_of_several_files_get_a_warning(tmp_path, caplog):
-    paths = [write(tmp_path / f"{n}.csv", HEADER + rows("box", sorted([0, 1, 2] * n))) for n in (1, 2)]
+    logs = [0, 1], [0, 1, 2, 2, 3, 3, 4, 4]
+    paths = [write(tmp_path / f"{n}.csv", HEADER + rows("box", log)) for n, log in enumerate(logs)]
     import_files(paths, dry_run=True)
     assert "3 repeated readings" in caplog.text
 
