@@ -106,18 +106,18 @@ def _add(columns: _Columns, block: Block, layout: Layout, fields: Collection[Fie
             with suppress(ValueError):
                 rows.append(fitted(cells, layout))
     for column in fields:
-        cells_by_kind: dict[str, set[str]] = defaultdict(set)
+        cells_by_kind: dict[str, list[str]] = defaultdict(list)
         if has_codes_by_kind(layout, column):
             for kind, cell in dict.fromkeys(map(itemgetter(layout.kind, column.at), rows)):
-                cells_by_kind[name_of(kind)].add(cell)
+                cells_by_kind[name_of(kind)].append(cell)
         else:
-            cells_by_kind[""] = set(map(itemgetter(column.at), rows))
+            cells_by_kind[""] = list(dict.fromkeys(map(itemgetter(column.at), rows)))
         for kind, distinct_cells in cells_by_kind.items():
             parse = value_parser(layout, replace(column, text=False), kind)
-            values = {value for value in map(parse, distinct_cells) if isinstance(value, int | float)}
+            values = [value for value in map(parse, distinct_cells) if isinstance(value, int | float)]
+            others = [value for value in values if value not in _SENTINELS and abs(value) < inf]
             numbers = columns[column, kind]
-            numbers.sentinels |= values & _SENTINELS
-            others = values - _SENTINELS
+            numbers.sentinels |= _SENTINELS.intersection(values)
             numbers.low = min([numbers.low, *others])
             numbers.high = max([numbers.high, *others])
 
@@ -133,7 +133,7 @@ def _verdicts(layout: Layout, column: Field, kind: str, numbers: _Numbers) -> It
     names = names_of(layout, column, kind)
     kept = stated_numbers(layout.not_missing, names)
     codes = numbers.sentinels & codes_for(names, column.unit)
-    other_sentinels = numbers.sentinels - codes
+    other_sentinels = sorted(numbers.sentinels - codes)
     low = min([numbers.low, *other_sentinels])
     for code in sorted(codes.difference(kept)):
         if low <= code:
@@ -142,6 +142,6 @@ def _verdicts(layout: Layout, column: Field, kind: str, numbers: _Numbers) -> It
             yield float(code), "doubtful"
         else:
             yield float(code), "dropped"
-    for sentinel in outliers(sorted(other_sentinels), numbers.low, numbers.high, names[-1] or column.name):
+    for sentinel in outliers(other_sentinels, numbers.low, numbers.high, names[-1] or column.name):
         if sentinel not in kept:
             yield float(sentinel), "doubtful"
