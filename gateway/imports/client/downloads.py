@@ -35,7 +35,7 @@ def without_repeats(plan: InputPlan, *, keep_conflicts: bool, replaces: bool) ->
         pattern = "*/{file}" if has_own_names else "{folder}"
         choices.append(Choice("they are different devices: every row counts", TableOptions(device=pattern)))
     else:
-        doubt += ".\nIf the rows are separate readings, give them different devices in the files"
+        doubt += ".\nIf the rows are separate readings, put them into one file in the order of time"
     raise AmbiguousFile(doubt, choices)
 
 

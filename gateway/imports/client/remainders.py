@@ -204,7 +204,6 @@ def _described(path: Path, layout: Layout, options: TableOptions) -> ImportedTab
             stored_codes={},
             copies=None,
             sections=(),
-            repeats_header=False,
             diagnostics=(),
         ),
         options=replace(options, device=""),

@@ -99,10 +99,10 @@ def may_have_repeats(selection: Selection, findings: Findings) -> bool:
     # Events are not compared, so only their order tells.
     if findings.repeated or findings.has_unordered_events:
         return True
-    # Bounds of time may hide the step back, and there need be none at a later header.
-    logs = [file.layout for file in findings.files if file.layout and file.layout.shape == "events"]
+    # Bounds of time may hide the step back.
+    has_events = any(file.layout and file.layout.shape == "events" for file in findings.files)
     has_bounds = (selection.since_s, selection.until_s) != (Selection().since_s, Selection().until_s)
-    return any(has_bounds or layout.repeats_header or layout.sections for layout in logs)
+    return has_events and has_bounds
 
 
 def plan_repeats(source: JobSource, plan: InputPlan, cluster: Workspace | None = None) -> InputPlan:

@@ -166,7 +166,7 @@ def test_extremes_need_no_answer():
 
 
 def test_an_import_is_not_offered_a_device_that_the_table_refuses():
-    with pytest.raises(Ambiguous, match="give them different devices") as caught:
+    with pytest.raises(Ambiguous, match="one file in the order of time") as caught:
         imported(gates("device,rain"))
     assert [choice.switches for choice in caught.value.choices] == [("keep_conflicts",)]
 

@@ -114,8 +114,6 @@ class Layout(msgspec.Struct, frozen=True, omit_defaults=True):
 
     Each has its line, its width, and the new index of each of `names`.
     """
-    repeats_header: bool = False
-    """Whether the same header comes again below some rows."""
     time_range_s: tuple[float, float] | None = None
     """A row with a time outside this range is bad: its number has another scale than the column."""
 

@@ -291,7 +291,6 @@ def _completed_alike(
     model = replace(
         layout,
         sections=(),
-        repeats_header=False,
         partial_zone="",
         diagnostics=shared.diagnostics,
     )

@@ -170,7 +170,7 @@ def with_sections(path: Path, layout: Layout) -> Layout:
     if repeat_line and has_preamble:
         hint = "If the lines above it name another device, split the file there."
         layout = layout.noting(rules.MIXED_SERIES(f"the header is repeated in line {repeat_line}", hint))
-    return replace(layout, sections=tuple(sections), repeats_header=bool(repeat_line))
+    return replace(layout, sections=tuple(sections))
 
 
 def _later_headers(path: Path, layout: Layout, heading: str) -> Iterator[tuple[int, tuple[str, ...]]]:
