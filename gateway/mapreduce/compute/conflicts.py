@@ -81,12 +81,16 @@ def _places(job: Job, split: FileSplit, examples: list[int]) -> Iterator[Place]:
         times_s = {place.record.t_event for place in examples_among(read(first, data))}
         if not times_s:
             continue
+        candidates: list[Record] = []
+        row_by_record: dict[int, tuple[int, list[str]]] = {}
         for line, cells in aligned_cells((first, data), layout):  # a record does not know its row
             text = StringIO()
             csv.writer(text, delimiter=layout.separator, quoting=csv.QUOTE_ALL).writerow(cells)
             records = read(line, text.getvalue().encode(errors="surrogateescape"), aligned)
-            if not records or records[0].t_event not in times_s:
-                continue
-            for place in examples_among(records):
-                cells_by_heading = dict(zip(layout.names, map(name_of, cells), strict=False))
-                yield place._replace(line=line, cells=cells_by_heading)
+            if records and records[0].t_event in times_s:
+                candidates += records
+                row_by_record |= dict.fromkeys(map(id, records), (line, cells))
+        for place in examples_among(candidates):
+            line, cells = row_by_record[id(place.record)]
+            cells_by_heading = dict(zip(layout.names, map(name_of, cells), strict=False))
+            yield place._replace(line=line, cells=cells_by_heading)

@@ -57,11 +57,22 @@ def check_conflicts(usage: QueryUsage, export: JobSource, plan: InputPlan, findi
     layouts = [file.layout for file in plan.files if file.layout]
     kinds = [kind for kind in findings.kinds if _reads_kind(usage, kind, layouts)]
     for source, found in _findings_of(kinds, export, plan, findings):
-        for one, other in conflicting_pairs(load(source), found):
-            if one.split.path != other.split.path and _mixes(usage, one, other):
+        for one, other in _unlike_pairs(conflicting_pairs(load(source), found)):
+            if _mixes(usage, one, other):
                 problem = describe_conflict(load(source), found, one, other)
                 remedy = f"The files disagree. Correct one, or tell them apart by `{FILE_COLUMN}` in `source`"
                 raise AmbiguousFile(f"{problem}\n{remedy}", [COUNT_ONCE, COUNT_ALL])
+
+
+def _unlike_pairs(pairs: Iterator[tuple[Place, Place]]) -> Iterator[tuple[Place, Place]]:
+    """Of the pairs from two files that differ in the same columns, yield the first. `_mixes` reads a file."""
+    seen = set()
+    for one, other in pairs:
+        columns = tuple(name for name, cell in other.cells.items() if one.cells.get(name) != cell)
+        case = other.split.path, other.record.device, other.record.kind, columns
+        if one.split.path != other.split.path and case not in seen:
+            seen.add(case)
+            yield one, other
 
 
 def _findings_of(
