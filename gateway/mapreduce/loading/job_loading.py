@@ -254,7 +254,7 @@ def _called(source: JobSource, make: Callable[..., Any]) -> Job:
     try:
         job = make(**arguments)
     except Exception as error:
-        if isinstance(error, ValueError) and _is_ready_made(source):
+        if isinstance(error, ValueError | TypeError) and _is_ready_made(source):
             # The mistake is in a parameter, so a line of our file would not help.
             raise JobFailed(f"job {source.name}: {error}") from error
         raise JobFailed(f"job {source.name}: {describe_error(error, source.file)}") from error
