@@ -19,7 +19,7 @@ from gateway.mapreduce.jobs.resample import METHODS, TIME_WEIGHTED
 from tests.gateway.mapreduce.table_jobs import run
 from underlay.data.tables.options import TableOptions
 
-MIDNIGHT = datetime(2025, 6, 1)
+MIDNIGHT = datetime(2025, 6, 1, tzinfo=UTC)
 ZONES = (UTC, timezone(timedelta(hours=10)), timezone(-timedelta(hours=3, minutes=30)))
 POOLS = (
     ("0", "0", "0", "0.2"),
@@ -109,7 +109,7 @@ def windows_of(log, how, hours, has_daily_files):
     return {comparable(row[2]) + hours * 3600: row[3:] for row in result.rows}
 
 
-RAIN = [(MIDNIGHT.replace(tzinfo=UTC) + timedelta(hours=hour), "0.5") for hour in range(1, 50)]
+RAIN = [(MIDNIGHT + timedelta(hours=hour), "0.5") for hour in range(1, 50)]
 
 
 @pytest.mark.slow
