@@ -15,6 +15,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from underlay.data.tables.columns.unit_symbols import is_unit
 from underlay.data.tables.detecting.headers import UNIT_LINES_MAX, has_data, header_line_of
 from underlay.data.tables.detecting.sheets import with_sheet
 from underlay.data.tables.detecting.sniffing import (
@@ -285,4 +286,6 @@ def _form_of(cell: str) -> Hashable:
     if re.search(r"\d[-:/.]\w", cell) and not re.search(r"[a-f]\d|\d[a-f]", cell, re.IGNORECASE):
         without_fraction = re.sub(r"(?<=:\d\d)[.,]\d+", "", cell)
         return re.sub(r"\d\d?|[^\W\d]+", "0", without_fraction)
+    if is_unit(cell):  # a column of units is recognised only if the examined files show several
+        return cell
     return bool(cell), "%" in cell  # only the unit `%RH` shows that an iButton logged humidity
