@@ -81,6 +81,19 @@ def _of_messages(applies):
     return lambda comparison: comparison.case.reader == "message" and applies(comparison)
 
 
+def _with_trait(trait: str):
+    return lambda comparison: comparison.case.has(trait)
+
+
+def _has_local_days(comparison: Comparison) -> bool:
+    return "utc-windows" in comparison.old["warnings"] and "local-days" in comparison.new["warnings"]
+
+
+def _counts_rows_with_a_sentinel(comparison: Comparison) -> bool:
+    lost = set(comparison.old["warnings"]) ^ set(comparison.new["warnings"])
+    return comparison.case.reader == "job that counts rows" and lost == {"sentinel-value"}
+
+
 _READINGS = ("readings",)
 INTENDED: list[Intended] = [
     Intended("A credential is masked instead of dropped", _READINGS, _of_messages(_gained_only_masks)),
@@ -102,4 +115,15 @@ INTENDED: list[Intended] = [
         _READINGS,
         _of_messages(_has_the_text_of_its_kind),
     ),
+    Intended(
+        "Long numbers with leading zeros are readings",
+        ("readings", "refusal became result"),
+        _with_trait("column: serial number"),
+    ),
+    Intended(
+        "A short row counts, whatever its last number", _READINGS, _with_trait("cut: number in a middle")
+    ),
+    Intended("A row that equals its neighbour counts", _READINGS, _with_trait("rows: repeated")),
+    Intended("Days follow the times' own offset", _READINGS, _has_local_days),
+    Intended("A count of rows does not depend on a sentinel", ("warnings",), _counts_rows_with_a_sentinel),
 ]

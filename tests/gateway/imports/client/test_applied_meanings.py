@@ -254,7 +254,7 @@ ZONED = "time,timezone,temperature\n2025-01-05 10:00,America/Denver,2\n"
 
 def test_a_column_of_zones_applies_to_source_and_to_an_import_and_yields_to_the_option():
     path, query = written(ZONED), "select time, timezone from source"
-    expected = (("2025-01-05T17:00:00Z", "America/Denver"),)
+    expected = (("2025-01-05T10:00:00-07:00", "America/Denver"),)
     assert job_sql.run_sql(query, [path], TableOptions()).result.table().rows == expected
     assert [record.t_event for record in stored(path).records if record.kind == "temperature"] == [1736096400]
     assert hours_utc(ZONED, timezone="UTC") == [10]
