@@ -104,12 +104,13 @@ class _Search:
         layout = self._layout
         separator = re.escape(layout.separator.encode())
         at = layout.time[-1]
-        earlier_cells = rb'(?:"[^"]*+"%b|[^%b]*+%b){%d}+' % (separator, separator, separator, at)
+        earlier_cells = rb'(?>"[^"]*+"%b|[^%b]*+%b){%d}' % (separator, separator, separator, at)
         if layout.separator == " ":
-            earlier_cells = rb" *+(?:[^ ]++ ++){%d}+" % at
+            earlier_cells = rb" *+(?>[^ ]++ ++){%d}" % at
         plain_cell = rb"[^%b\r\n]*+" % separator
         if at < len(layout.names) - 1:
             plain_cell = rb"[^%b]*+" % separator  # a class of one character is several times faster
+        # The groups are atomic. Possessive ones match wrongly in Python 3.11.2, which Debian 12 has.
         return re.compile(
-            rb'(?:%b(?:"[^"]*+|%b)%b[^\n]*+\n)*+' % (earlier_cells, plain_cell, self._known_ending())
+            rb'(?>%b(?:"[^"]*+|%b)%b[^\n]*+\n)*' % (earlier_cells, plain_cell, self._known_ending())
         )
