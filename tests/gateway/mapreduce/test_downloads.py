@@ -10,7 +10,7 @@ from gateway.mapreduce import JobSource
 from gateway.mapreduce.api.job_runs import run, source_of
 from gateway.mapreduce.executors.local import run_local
 from tests.gateway.imports.client.pipeline import read_and_sort
-from tests.gateway.mapreduce.test_repeated_rows import MAPPER, SUM, job, json_lines, sql, table, write
+from tests.gateway.mapreduce.downloads import MAPPER, SUM, job, json_lines, sql, table, write
 from underlay.data.tables.ambiguity import Ambiguous
 from underlay.data.tables.options import TableOptions
 from underlay.errors import InputError

@@ -1,21 +1,17 @@
 """Repeated rows count once, and downloads that disagree stop a sum, on every route."""
 
-import json
-from pathlib import Path
-
 import pytest
 
 from gateway.imports.client import usual_rows
 from gateway.imports.client.checking import InputFiles
-from gateway.mapreduce import JobSource
 from gateway.mapreduce.api import job_sql
-from gateway.mapreduce.api.job_runs import run, source_of
-from gateway.mapreduce.api.job_sql import run_sql
+from gateway.mapreduce.api.job_runs import source_of
 from gateway.mapreduce.compute import findings, input_size
 from gateway.mapreduce.duplicates import planning
 from gateway.mapreduce.executors.local import run_local
-from tests.gateway.imports.client.list_store import Store, answer, written
-from tests.gateway.mapreduce.scene import IMPORT, Scene
+from tests.gateway.imports.client.list_store import Store, answer
+from tests.gateway.mapreduce.downloads import MAPPER, SUM, job, json_lines, sql, table, write
+from tests.gateway.mapreduce.scene import Scene
 from underlay.data.tables.ambiguity import Ambiguous
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.series import meanings_of
@@ -23,21 +19,8 @@ from underlay.errors import InputError
 
 pytestmark = pytest.mark.integration
 
-SUM = {"how": "sum", "window": "100d", "kind": "rain"}
 KEEP = {"input.same_instant": "keep"}
 ONCE = {"input.same_instant": "once"}
-MAPPER = JobSource(
-    "j", "j.py", f"{IMPORT}job = Job(lambda r: [(r.kind, r.value)], lambda _, all_: sum(all_))"
-)
-
-
-def table(header, *rows):
-    """A table whose rows begin with the hour."""
-    return f"time,{header}\n" + "".join(f"2025-03-01T{row[:2]}:00Z{row[2:]}\n" for row in rows)
-
-
-def json_lines(*rows):
-    return "".join(json.dumps({"time": f"2025-03-01T{hour}:00Z"} | cells) + "\n" for hour, cells in rows)
 
 
 APPENDED = ["10,1", "11,2", "12,4", "11,2", "12,4", "13,3"]
@@ -84,21 +67,9 @@ def _in_own_folder(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
 
 
-def write(files):
-    return [Path(written(text, name)).absolute() for name, text in files.items()]
-
-
 def last_cell(outcome):
     ((*_, cell),) = outcome.result.table().rows
     return cell
-
-
-def job(name, parameters, paths, executor="local"):
-    return last_cell(run(source_of(name, parameters), executor, paths))
-
-
-def sql(query, paths, parameters=None):
-    return last_cell(run_sql(query, paths, TableOptions(), parameters=parameters))
 
 
 @pytest.mark.parametrize("files", INPUTS.values(), ids=INPUTS)

@@ -53,6 +53,7 @@ def test_the_table_on_the_screen_does_not_round_a_decimal():
     assert printed.split()[-2:] == ["12345.678", "12345.7"]
 
 
+@pytest.mark.integration
 def test_python_gets_every_digit_of_a_parquet_column(tmp_path):
     path = tmp_path / "meter.parquet"
     columns = "9007199254740993::decimal(38,0) as pulses, 9007199254740993.25 as wh"
