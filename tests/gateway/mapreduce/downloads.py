@@ -30,6 +30,11 @@ def write(files):
     return [Path(written(text, name)).absolute() for name, text in files.items()]
 
 
+def last_cell(outcome):
+    ((*_, cell),) = outcome.result.table().rows
+    return cell
+
+
 def job(name, parameters, paths, executor="local"):
     return last_cell(run(source_of(name, parameters), executor, paths))
 

@@ -67,11 +67,6 @@ def _in_own_folder(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
 
 
-def last_cell(outcome):
-    ((*_, cell),) = outcome.result.table().rows
-    return cell
-
-
 @pytest.mark.parametrize("files", INPUTS.values(), ids=INPUTS)
 def test_jobs_and_sql_count_each_row_once(files, monkeypatch):
     paths = write(files)
