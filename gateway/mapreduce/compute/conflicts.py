@@ -8,7 +8,7 @@ from __future__ import annotations
 import csv
 from collections.abc import Iterator
 from io import BytesIO, StringIO
-from itertools import compress, islice
+from itertools import islice
 from typing import NamedTuple
 
 import numpy as np
@@ -58,14 +58,15 @@ def _places(job: Job, split: FileSplit, examples: list[int]) -> Iterator[Place]:
     assert layout is not None
     wanted = np.array(examples, np.uint64)
 
-    def examples_among(records: list[Record]) -> list[Place]:
+    def examples_among(records: list[Record]) -> dict[int, Place]:
+        """By the index of their records."""
         batch = batch_of(records, profiler.fields)
         series, codes = series_of(batch)
         instants, contents, compared = profiler.identify(batch)
         hashes = hashed([instants, series_hashes(series)[codes]])
         is_wanted = compared & np.isin(hashes, wanted)
-        wanted_rows = compress(zip(records, instants, contents, strict=True), is_wanted)
-        return [Place(split, record, instant, content) for record, instant, content in wanted_rows]
+        indexes = np.flatnonzero(is_wanted).tolist()
+        return {at: Place(split, records[at], instants[at], contents[at]) for at in indexes}
 
     def read(line: int, data: bytes, file: FileSplit = split) -> list[Record]:
         return list(filter(takes, records_of_block(file, line, data, lambda where, why: None)))
@@ -73,24 +74,24 @@ def _places(job: Job, split: FileSplit, examples: list[int]) -> Iterator[Place]:
     if layout.native:
         all_records = (record for record in records_of_file(split, job.source) if isinstance(record, Record))
         while records := list(islice(all_records, RECORDS_MAX)):
-            yield from examples_among(records)
+            yield from examples_among(records).values()
         return
     aligned = replace(split, layout=replace(layout, sections=()))
     for first, data in blocks_of(split, _BLOCK_BYTES):
         # Test the whole block first, and read it row by row only if it has an example.
-        times_s = {place.record.t_event for place in examples_among(read(first, data))}
+        times_s = {place.record.t_event for place in examples_among(read(first, data)).values()}
         if not times_s:
             continue
         candidates: list[Record] = []
-        row_by_record: dict[int, tuple[int, list[str]]] = {}
+        rows: list[tuple[int, list[str]]] = []
         for line, cells in aligned_cells((first, data), layout):  # a record does not know its row
             text = StringIO()
             csv.writer(text, delimiter=layout.separator, quoting=csv.QUOTE_ALL).writerow(cells)
             records = read(line, text.getvalue().encode(errors="surrogateescape"), aligned)
             if records and records[0].t_event in times_s:
                 candidates += records
-                row_by_record |= dict.fromkeys(map(id, records), (line, cells))
-        for place in examples_among(candidates):
-            line, cells = row_by_record[id(place.record)]
+                rows += [(line, cells)] * len(records)
+        for at, place in examples_among(candidates).items():
+            line, cells = rows[at]
             cells_by_heading = dict(zip(layout.names, map(name_of, cells), strict=False))
             yield place._replace(line=line, cells=cells_by_heading)
