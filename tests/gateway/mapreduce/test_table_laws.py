@@ -113,6 +113,7 @@ RAIN = [(MIDNIGHT + timedelta(hours=hour), "0.5") for hour in range(1, 50)]
 
 
 @pytest.mark.slow
+@pytest.mark.integration
 @pytest.mark.parametrize("how", sorted({*METHODS, *TIME_WEIGHTED} - {"mean_direction"}))
 @settings(max_examples=20)
 @example(log=RAIN, added=1, hours=24, has_daily_files=False)
