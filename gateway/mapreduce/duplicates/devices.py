@@ -3,8 +3,12 @@
 Files without a device column count as one device each. Suppose that `may.csv` ends on 3 June, and that
 `june.csv` of the same logger begins on 1 June. A sum over all devices would then count three days twice.
 
-Such files have exactly the same rows throughout the period that they share. So do two rain gauges in a dry
-week, and a file whose values never change is therefore not compared.
+Such files usually have exactly the same rows throughout the period that they share. So do two rain gauges in
+a dry week, and a file whose values never change is therefore not compared.
+
+A later export may also have corrected some rows. Equal rows are then no evidence, because neighbouring
+loggers have many. So the evidence is a *step*: two successive rows of one kind with different values. Files
+agree in part if one has most of the other's earliest steps within its period.
 """
 
 from __future__ import annotations
@@ -12,17 +16,29 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Sequence
 from functools import partial
-from typing import Any
+from typing import Any, NamedTuple
 
 import numpy as np
 from numpy.typing import NDArray
 
-from gateway.mapreduce.columnar.batch import Batch, Doubles
+from gateway.mapreduce.columnar.batch import Batch, Doubles, Integers
 from gateway.mapreduce.duplicates.identity import Compared, fields_hash, mixed, names_hash, time_bits
 from gateway.mapreduce.duplicates.passes import Task, Workspace, write_by_table
 from underlay.data.tables.checking.profile import Hashes
 
-_ROW = np.dtype([("time_s", "f8"), ("content", "u8"), ("hash", "u8")])
+_ROW = np.dtype([("time_s", "f8"), ("kind", "u8"), ("content", "u8"), ("hash", "u8")])
+_STEPS_MAX = 64
+"""Only a table's earliest steps are looked up, so that the work does not grow with each pair of tables."""
+_SHARE_MIN = 0.75
+"""The share of these steps that leads to a question. Thermometers in whole degrees may share over half."""
+
+
+class _Outline(NamedTuple):
+    """What the other tables need to know about a table."""
+
+    period_s: tuple[float, float]
+    steps: NDArray[Any]
+    """`_STEPS_MAX` pairs of rows. Those that are not needed have the time NaN."""
 
 
 def same_logger(tables: Sequence[Compared], workspace: Workspace) -> tuple[Compared, Compared] | None:
@@ -31,47 +47,81 @@ def same_logger(tables: Sequence[Compared], workspace: Workspace) -> tuple[Compa
     if len({table.layout.device_name for table in tables}) < 2:
         return None
     extents = write_by_table(_hashed_rows, tables, workspace)
-    found = zip(extents, workspace.read(_period_of, extents.values()), strict=True)
-    periods = {number: period for number, period in found if period}
-    tables = [table for table in tables if table.number in periods]
-    periods_s = np.array([periods[table.number] for table in tables])
-    all_sums = workspace.read(partial(_sums_within, periods_s), [extents[table.number] for table in tables])
+    found = zip(extents, workspace.read(_outline_of, extents.values()), strict=True)
+    outlines = {number: outline for number, outline in found if outline}
+    tables = [table for table in tables if table.number in outlines]
+    if not tables:
+        return None
+    periods_s = np.array([outlines[table.number].period_s for table in tables])
+    steps = _Steps(np.array([outlines[table.number].steps for table in tables]))
+    results = workspace.read(partial(_look_up, periods_s, steps), [extents[table.number] for table in tables])
     # By the index of a later table, the sums of the earlier tables within its period.
     earlier_sums: dict[int, dict[int, int]] = defaultdict(dict)
-    for at, sums in enumerate(all_sums):
+    for at, (sums, agreeing) in enumerate(results):
         for other in np.flatnonzero(sums).tolist():
-            is_other_device = tables[other].layout.device_name != tables[at].layout.device_name
             if other > at:
                 earlier_sums[other][at] = sums[other]
-            elif is_other_device and earlier_sums[at].get(other) == sums[other]:
-                return tables[other], tables[at]
-        earlier_sums.pop(at, None)
+        equal = [other for other, total in earlier_sums.pop(at, {}).items() if total == sums[other]]
+        for other in [*equal, *agreeing.tolist()]:
+            if tables[other].layout.device_name != tables[at].layout.device_name:
+                return tables[min(at, other)], tables[max(at, other)]
     return None
+
+
+class _Steps:
+    """The `_Outline.steps` of all tables, with an index of their second rows."""
+
+    def __init__(self, by_table: NDArray[Any]) -> None:
+        self._by_table = by_table
+        self._order = np.argsort(by_table["hash"][..., 1], axis=None)
+        self._sorted = by_table["hash"][..., 1].ravel()[self._order]
+
+    def mostly_in(self, rows: NDArray[Any]) -> Integers:
+        """The tables whose steps are mostly among `rows`, as far as they lie within the period of `rows`."""
+        hashes = np.unique(rows["hash"])
+        starts, ends = np.searchsorted(self._sorted, hashes), np.searchsorted(self._sorted, hashes, "right")
+        hits = [self._order[starts[at] : ends[at]] for at in np.flatnonzero(starts < ends)]
+        owners, places = np.divmod(np.concatenate([self._order[:0], *hits]), _STEPS_MAX)
+        has_first_row = np.isin(self._by_table["hash"][owners, places, 0], hashes)
+        owners, found = np.unique(owners[has_first_row], return_counts=True)
+        times_s = self._by_table["time_s"][owners]
+        is_within = (times_s[..., 0] >= rows["time_s"].min()) & (times_s[..., 1] <= rows["time_s"].max())
+        agreeing: Integers = owners[found >= _SHARE_MIN * is_within.sum(axis=1)]
+        return agreeing
 
 
 def _hashed_rows(batch: Batch, task: Task) -> NDArray[Any]:
     fields = batch.fields | {column.kind: column.values(batch) for column in task.columns}
     rows = np.empty(len(batch), _ROW)
     rows["time_s"] = batch.t_event
+    rows["kind"] = names_hash(batch.kind)
     rows["content"] = fields_hash(fields, len(batch))
-    rows["hash"] = mixed([time_bits(batch), names_hash(batch.kind), rows["content"]])
+    rows["hash"] = mixed([time_bits(batch), rows["kind"], rows["content"]])
     return rows
 
 
-def _period_of(data: bytes) -> tuple[float, float] | None:
-    """The first and the last time of a table, unless its values never change."""
+def _outline_of(data: bytes) -> _Outline | None:
+    """Outline a table, unless its values never change."""
     rows = np.frombuffer(data, _ROW)
     if (rows["content"] == rows["content"][0]).all():
         return None
-    return rows["time_s"].min(), rows["time_s"].max()
+    rows = rows.take(np.lexsort((rows["time_s"], rows["kind"])))
+    firsts = np.flatnonzero((np.diff(rows["kind"]) == 0) & (np.diff(rows["content"]) != 0))
+    firsts = firsts[np.argsort(rows["time_s"][firsts + 1], kind="stable")[:_STEPS_MAX]]
+    steps = np.zeros((_STEPS_MAX, 2), _ROW)
+    steps["time_s"] = np.nan
+    steps[: len(firsts)] = rows[firsts[:, None] + [0, 1]]
+    return _Outline((rows["time_s"].min(), rows["time_s"].max()), steps)
 
 
-def _sums_within(periods_s: Doubles, data: bytes) -> Hashes:
-    """For each period, the sum of the hashes of a table's rows in it. Equal sums mean equal rows."""
+def _look_up(periods_s: Doubles, steps: _Steps, data: bytes) -> tuple[Hashes, Integers]:
+    """Sum the hashes of a table's rows in each period, and find the tables that agree with it in part.
+
+    Equal sums mean equal rows.
+    """
     rows = np.frombuffer(data, _ROW)
-    rows = rows[np.argsort(rows["time_s"], kind="stable")]
+    rows = rows.take(np.argsort(rows["time_s"], kind="stable"))
     sums = np.append(np.uint64(0), np.cumsum(rows["hash"]))
     starts = np.searchsorted(rows["time_s"], periods_s[:, 0])
     ends = np.searchsorted(rows["time_s"], periods_s[:, 1], "right")
-    within: Hashes = sums[ends] - sums[starts]
-    return within
+    return sums[ends] - sums[starts], steps.mostly_in(rows)

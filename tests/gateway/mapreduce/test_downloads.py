@@ -175,3 +175,13 @@ def test_an_import_that_replaces_is_not_offered_to_keep_conflicts():
     with pytest.raises(InputError, match="a file of its own") as caught:
         InputFiles(gates(), TableOptions(), keep_conflicts=False, replaces=True)
     assert not isinstance(caught.value, Ambiguous)
+
+
+def test_a_corrected_export_without_a_device_column_does_not_count_twice_unasked():
+    days = {"may.csv": range(1, 21), "june.csv": range(11, 29)}
+    texts = {name: "".join(f"2025-05-{day:02},{day}\n" for day in own) for name, own in days.items()}
+    texts["june.csv"] = texts["june.csv"].replace(",15\n", ",16\n")
+    paths = write({name: f"time,rain\n{text}" for name, text in texts.items()})
+    for count in (lambda: sql("select sum(rain) from source", paths), lambda: imported(paths)):
+        with pytest.raises(Ambiguous, match="overlap, but have no device column"):
+            count()

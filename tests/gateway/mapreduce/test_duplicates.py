@@ -4,7 +4,7 @@ import csv
 import json
 from collections import Counter
 from functools import reduce
-from itertools import combinations
+from itertools import accumulate, combinations
 from operator import or_
 from random import Random
 
@@ -30,6 +30,7 @@ from underlay.data.tables.options import TableOptions
 
 START_S = 1_717_200_000
 LONG, WIDE = ("device", "t_event", "kind", "value"), ("device", "t_event", "rain", "wind")
+WEATHER = ("rain", "temperature")
 BY_KIND, BY_ROW = Wanted(), Wanted(rows=True)
 
 
@@ -205,6 +206,46 @@ def test_overlapping_files_without_devices_are_a_question(start, step, tmp_path)
     write(tmp_path / "b.csv", ("t_event", "rain"), log[start:][::step])
     with pytest.raises(Ambiguous, match="overlap"):
         planned([tmp_path])
+
+
+def weather(rng, hours):
+    """Rain in showers, and a temperature in whole degrees."""
+    rain = [rng.choice([0.2, 0.4, 0.6, 1.2]) if rng.random() < 0.15 else 0 for _ in range(hours)]
+    degrees = accumulate(rng.choice([-1, 0, 0, 1]) for _ in range(hours))
+    return list(zip(range(START_S, START_S + 3600 * hours, 3600), rain, degrees, strict=True))
+
+
+def write_weather(path, rows, form):
+    if form == "long":
+        rows = [(t, kind, value) for t, *row in rows for kind, value in zip(WEATHER, row, strict=True)]
+        return write(path, ("t_event", "kind", "value"), rows)
+    width = 2 if form == "one column" else 3
+    return write(path, ("t_event", *WEATHER)[:width], [row[:width] for row in rows])
+
+
+@pytest.mark.parametrize("form", ["one column", "wide", "long"])
+@pytest.mark.sweep(20)
+def test_files_without_devices_that_agree_in_part_are_a_question(seed, form, tmp_path):
+    rng = Random(seed)
+    log = weather(rng, 400)
+    later = log[rng.randrange(100) :]
+    for at in rng.sample(range(150), 2):
+        time_s, rain, degrees = later[at]
+        later[at : at + 1] = rng.choice([[], [(time_s, rain + 5, degrees)]])
+    write_weather(tmp_path / "may.csv", log[:300], form)
+    write_weather(tmp_path / "june.csv", later[:: rng.choice([1, -1])], form)
+    write_weather(tmp_path / "other.csv", weather(rng, 400), form)
+    with pytest.raises(Ambiguous, match=r"june\.csv and .*may\.csv overlap"):
+        planned([tmp_path])
+
+
+@pytest.mark.parametrize("form", ["one column", "wide", "long"])
+@pytest.mark.sweep(5)
+def test_parallel_loggers_with_many_equal_rows_all_count(seed, form, tmp_path):
+    rng = Random(seed)
+    for number in range(12):
+        write_weather(tmp_path / f"gauge-{number}.csv", weather(rng, 168), form)
+    assert read(planned([tmp_path])).total() == 12 * 168 * (1 if form == "one column" else 2)
 
 
 def test_equal_exports_with_several_values_at_an_instant_keep_their_device(tmp_path):

@@ -120,11 +120,14 @@ RAIN = [(MIDNIGHT + timedelta(hours=hour), "0.5") for hour in range(1, 50)]
 @given(log=logs(), added=st.integers(1, 30), hours=st.sampled_from([1, 24]), has_daily_files=st.booleans())
 def test_later_rows_leave_complete_windows_as_they_were(how, log, added, hours, has_daily_files):
     earlier = log[: max(2, len(log) - added)]
-    if has_daily_files:
-        # Whether a file begins after a gap depends on all its steps, so files are added whole.
-        earlier = [(time, cell) for time, cell in log if time.date() <= earlier[-1][0].date()]
     # Whether a counter's last reading is out of order depends on the next one.
     known_until = earlier[-2 if how == "increase" else -1][0].timestamp()
+    today = earlier[-1][0].date()
+    former_days = [time for time, _ in earlier if time.date() < today]
+    is_growing = any(time.date() == today for time, _ in log[len(earlier) :])
+    if how in TIME_WEIGHTED and has_daily_files and former_days and is_growing:
+        # Whether the pause before a file is a gap depends on all its steps (rule 5).
+        known_until = former_days[-1].timestamp()
     before, after = (windows_of(rows, how, hours, has_daily_files) for rows in (earlier, log))
     assert {end: row for end, row in after.items() if end < known_until} == {
         end: row for end, row in before.items() if end < known_until
