@@ -15,13 +15,7 @@ import msgspec
 import numpy as np
 
 from underlay.data import rules
-from underlay.data.tables.checking.profile import (
-    Coded,
-    Floats,
-    Profile,
-    sentinels_in,
-    shared_instants,
-)
+from underlay.data.tables.checking.profile import Floats, shared_instants
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.blocks import BLOCK_BYTES, Block, blocks
 from underlay.data.tables.opening.per_file import reads_file
@@ -153,14 +147,12 @@ def describe(
             first_text = first_text or str(value)
         else:
             points[reading.device, reading.kind].extend((reading.t_event, value))
-    profile = Profile()
     series = []
     for key in sorted(points):
         times_s, values = np.frombuffer(points[key]).reshape(-1, 2).T
         on_series(*key, times_s, values)
-        profile.add(Coded([key], np.zeros(len(values), np.intp)), times_s, values)
-        series.append(_series(key, profile.table[-1], times_s, values))
-    warnings = list(_warnings(profile, first_text))
+        series.append(_series(key, times_s, values))
+    warnings = list(_warnings(series, first_text))
     if counts["unnamed"]:
         warnings.append(rules.MALFORMED_ROW("some rows have no device or kind", "Fill in any merged cells."))
     events = _events(read_events(on_bad))
@@ -228,15 +220,15 @@ def _events(records: Iterable[Any]) -> Events | None:
     return Events(devices.total(), len(devices), first_s, last_s, fields)
 
 
-def _warnings(profile: Profile, text: str) -> Iterator[Diagnostic]:
+def _warnings(series: list[Series], text: str) -> Iterator[Diagnostic]:
     """Warn about non-numeric values and similar names. `text` is a non-numeric value, or ""."""
     if QUANTITY.fullmatch(text):
         yield rules.NON_NUMERIC(f"values such as {text!r:.40} are not read, because their column mixes units")
-    elif text and profile.rows:
+    elif text and series:
         hint = "If they mark missing readings, use --missing."
         yield rules.NON_NUMERIC(f"values such as {text!r:.40} are not numbers", hint)
-    devices = [device for device, _ in profile.rows]
-    kinds = [kind for _, kind in profile.rows]
+    devices = [one_series.device for one_series in series]
+    kinds = [one_series.kind for one_series in series]
     for names in (devices, kinds):
         spellings: dict[str, str] = {}
         for name in dict.fromkeys(names):
@@ -251,8 +243,8 @@ def about_duplicates(count: int) -> Diagnostic:
     return rules.DUPLICATES(f"{readings} (same series, time and value); every copy counts")
 
 
-def _series(key: tuple[str, str], row: Any, times_s: Floats, values: Floats) -> Series:
-    """Add the steps between a series' readings to its row of the profile."""
+def _series(key: tuple[str, str], times_s: Floats, values: Floats) -> Series:
+    """Describe a series that has at least one number."""
     steps_s = np.diff(np.unique(times_s))
     step_s = 0.0
     if len(steps_s):
@@ -262,15 +254,14 @@ def _series(key: tuple[str, str], row: Any, times_s: Floats, values: Floats) -> 
     # The floats are compared by their bits. Adding 0.0 turns -0.0 into 0.0.
     repeated, conflicts = shared_instants((times_s + 0.0).view(np.uint64), (values + 0.0).view(np.uint64))
     device, kind = key
-    sentinels = sentinels_in(row)
     return Series(
         device=device,
         kind=kind,
-        readings=int(row["readings"]),
-        least=float(min([row["low"], *sentinels])),
-        most=float(max([row["high"], *sentinels])),
-        first_s=float(row["first_s"]),
-        last_s=float(row["last_s"]),
+        readings=len(values),
+        least=float(values.min()),
+        most=float(values.max()),
+        first_s=float(times_s.min()),
+        last_s=float(times_s.max()),
         step_s=step_s,
         gaps=len(gaps_s),
         longest_gap_s=float(gaps_s.max(initial=0)),
