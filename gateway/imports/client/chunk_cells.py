@@ -8,7 +8,6 @@ A layout has a negative index for a column that the table lacks.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import suppress
 from itertools import islice, repeat
 from math import inf, nan
 from typing import Any
@@ -19,12 +18,12 @@ from gateway.imports.client.columns import FACTS
 from gateway.mapreduce.columnar.batch import WHOLE_LIMIT, Mask, Texts, Values, is_held
 from gateway.mapreduce.columnar.cells import Cells
 from gateway.mapreduce.columnar.chunks import Chunk
-from gateway.mapreduce.columnar.readings import in_second_pass
+from gateway.mapreduce.columnar.readings import in_second_pass, missing_numbers
 from gateway.mapreduce.columnar.times import ask_times
 from gateway.observations.validation import EVENT_S_MAX, SEQUENCE_MAX, UNNUMBERED
-from gateway.storage.series.block import Floats, Integers
+from gateway.storage.series.block import Integers
 from underlay.data.tables.layout import Field, Layout
-from underlay.data.tables.parsing.cells import number_of, value_parser
+from underlay.data.tables.parsing.cells import value_parser
 from underlay.data.tables.parsing.error_codes import possible_codes
 
 _CELL_LETTERS_MAX = 1000
@@ -135,21 +134,12 @@ class ChunkCells:
         self._filled[field] = ~np.isnan(plain.numbers) | plain.texts.test(str.strip)
         # A double may have rounded a larger integer, so leave that to the row reader.
         self.usual &= ~plain.whole | (np.abs(plain.numbers) < WHOLE_LIMIT)
-        numbers = self._without_missing(plain.numbers)
+        numbers = np.where(np.isin(plain.numbers, missing_numbers(self._layout)), nan, plain.numbers)
         # Cells that are not plain numbers get their value from the row reader's parser.
         others = self._parsed(field, plain.texts)
         is_other = np.isnan(numbers)
         whole = np.where(is_other, others.whole, plain.whole)
         return Values(np.where(is_other, others.numbers, numbers), whole, others.texts)
-
-    def _without_missing(self, numbers: Floats) -> Floats:
-        """Replace the numbers that stand for a missing value, according to --missing, by NaN."""
-        for word in self._layout.missing:
-            with suppress(ValueError, OverflowError):
-                marker = number_of(word)
-                if marker == float(marker):  # a double holds it exactly
-                    numbers = np.where(numbers == float(marker), nan, numbers)
-        return numbers
 
     def _parsed(self, field: Field, texts: Texts) -> Values:
         # Parse each distinct text once. The code -1 selects the final None.

@@ -150,9 +150,8 @@ def _replay(packed: bytes, file: str, table: ReplayedTable) -> Replay:
         recording = replace(recording, column=column)
         table = recording.table()
     layout = table.layout
-    has_payloads = layout.native or layout.payload >= 0
     has_value_column = layout.value and layout.value.name == "value"
-    if has_payloads and not has_value_column:
+    if layout.has_payloads and not has_value_column:
         raise InputError("has encoded payloads, not values", hint="name the column of values with --columns")
     contents = table.contents().survey
     states = table.contents().states

@@ -240,7 +240,8 @@ def readings(
             if after_row:
                 yield from after_row(cells, device, sequence, t_event)
         except ValueError as error:
-            _report_unless_filler(line, cells, error, layout, on_bad)
+            if not is_filler(cells, layout):
+                on_bad(line, str(error))
 
 
 def _rows_of(blocks: Iterable[Block], layout: Layout, on_bad: OnBadRow) -> Iterator[tuple[int, list[str]]]:
@@ -250,13 +251,6 @@ def _rows_of(blocks: Iterable[Block], layout: Layout, on_bad: OnBadRow) -> Itera
     if not copies or (layout.wide and copies.columns):
         return rows
     return ((line, cells) for line, cells in rows if not copies.has(line))
-
-
-def _report_unless_filler(
-    line: int, cells: list[str], error: ValueError, layout: Layout, on_bad: OnBadRow
-) -> None:
-    if not is_filler(cells, layout):
-        on_bad(line, str(error))
 
 
 def time_cell(cells: list[str], layout: Layout) -> str:
