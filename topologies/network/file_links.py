@@ -18,7 +18,7 @@ import msgspec
 from msgspec.structs import replace
 
 from topologies.rules import specs as rules
-from topologies.spec.files.graph import counted, listed
+from topologies.spec.files.graph import listed
 from topologies.spec.files.links import AsymmetricEdge
 from topologies.spec.layout import SINK, Edge, Provenance
 from topologies.spec.model import DeviceSettings, DownSettings, LinkClass, Links, LinkSettings, Spec
@@ -26,6 +26,7 @@ from topologies.spec.named_shapes import NetworkFile
 from topologies.spec.profiles import AUTO, link_profile, link_profile_with_loss
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
+from underlay.wording import counted
 
 FIBRE_KM_PER_MS = 200.0
 _QUANTITIES = {

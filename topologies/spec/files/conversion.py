@@ -14,7 +14,7 @@ from typing import Any, Literal
 from msgspec.structs import replace
 
 from topologies.rules import specs as rules
-from topologies.spec.files.graph import Attributes, FileGraph, counted, file_error, listed
+from topologies.spec.files.graph import Attributes, FileGraph, file_error, listed
 from topologies.spec.files.links import links_of
 from topologies.spec.files.names import (
     ascii_names,
@@ -30,6 +30,7 @@ from topologies.spec.files.survey import SurveySettings, surveyed_hops, take_sam
 from topologies.spec.layout import HUB, SINK, Edge, Layout, Place, Provenance, Role, Sample
 from topologies.spec.limits import shortened
 from underlay.errors import InputError, unknown
+from underlay.wording import counted
 
 Part = Literal["largest", "all"] | tuple[str, ...]
 

@@ -11,7 +11,7 @@ from topologies.spec.files.survey_rows import Survey
 from topologies.spec.limits import check_devices, check_pairs
 from underlay.diagnostics import Diagnostic, Rule
 from underlay.errors import InputError
-from underlay.wording import abridged_list
+from underlay.wording import abridged_list, counted
 
 KEY = "network.file"
 Attributes = dict[str, str]
@@ -84,11 +84,6 @@ class FileGraph:
 
 def file_error(problem: str, hint: str | None = None) -> InputError:
     return InputError(problem, key=KEY, hint=hint)
-
-
-def counted(count: int, noun: str) -> str:
-    ending = "" if count == 1 else "s"
-    return f"{count:,} {noun}{ending}"
 
 
 def listed(items: Iterable[object], most: int = 5) -> str:

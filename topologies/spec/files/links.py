@@ -16,11 +16,12 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from topologies.rules import specs as rules
-from topologies.spec.files.graph import Attributes, FileEdge, FileGraph, counted, file_error, listed
+from topologies.spec.files.graph import Attributes, FileEdge, FileGraph, file_error, listed
 from topologies.spec.files.positions import Geography
 from topologies.spec.files.quantities import convert, in_label, meaning_of
 from topologies.spec.layout import Edge
 from underlay.links.link import LINK_KEYS
+from underlay.wording import counted
 
 FILE_KEYS = ("profile", "down_rate_kbps", *LINK_KEYS)
 """The keys of `[links.*]` that a file may set."""

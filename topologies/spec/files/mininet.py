@@ -14,9 +14,10 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from topologies.rules import specs as rules
-from topologies.spec.files.graph import Attributes, FileGraph, counted, file_error, listed
+from topologies.spec.files.graph import Attributes, FileGraph, file_error, listed
 from topologies.spec.files.links import FILE_KEYS
 from topologies.spec.files.quantities import meaning_of
+from underlay.wording import counted
 
 if TYPE_CHECKING:  # only a script needs Mininet itself
     from topologies.spec.files.recorder import End, Recorder

@@ -9,7 +9,8 @@ from math import asin, cos, radians, sin, sqrt
 from statistics import fmean
 from typing import Any
 
-from topologies.spec.files.graph import Attributes, FileGraph, counted
+from topologies.spec.files.graph import Attributes, FileGraph
+from underlay.wording import counted
 
 Point = tuple[float, float]
 

@@ -14,12 +14,13 @@ from typing import Annotated
 import msgspec
 
 from topologies.rules import specs as rules
-from topologies.spec.files.graph import FileGraph, counted, listed
+from topologies.spec.files.graph import FileGraph, listed
 from topologies.spec.files.quantities import meaning_of
 from topologies.spec.files.survey_rows import Row, Survey, is_loss
 from topologies.spec.layout import Sample
 from topologies.spec.values import Seconds, Table
 from underlay.errors import InputError
+from underlay.wording import counted
 
 Hop = tuple[str, str]
 _KEY = "network.survey"
