@@ -90,7 +90,7 @@ def _examples(tables: Sequence[Compared], found: Comparison, pair: tuple[int, in
     text = f"{place(copy)} equals {place(original)}"
     if differing in found.differing:
         _, row = found.differing[differing]
-        text += f", but the rows at the time of {place(row)} differ"
+        text += f", but {place(row)} has no equal in another download of that period"
     return text
 
 
