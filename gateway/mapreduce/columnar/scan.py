@@ -138,6 +138,7 @@ def _shared_layout(table: Table) -> Layout:
     """A layout without what may differ between the files of a chunk."""
     prefix = "any" if table.layout.device_prefix else ""
     stored = replace(table.layout, packing="", encoding="", first_line=0, sections=(), diagnostics=())
+    stored = replace(stored, sentinel_cells=None, has_one_offset=False)
     return replace(stored, device_name="", device_prefix=prefix, gaps_after=(), second_pass=(), copies=None)
 
 

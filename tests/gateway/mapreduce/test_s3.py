@@ -95,8 +95,7 @@ def test_dask_workers_read_the_objects_for_the_client(store, tmp_path, monkeypat
     assert [bad.record for bad in result.bad] == ["a.csv line 20002"]
 
 
-def test_dask_fetches_text_three_times_although_it_divides_and_compares_files(store, monkeypatch):
-    """Once for its notation, once for its error codes, and once for the job."""
+def test_dask_fetches_text_twice_although_it_divides_and_compares_files(store, monkeypatch):
     objects = [table(device, 100_000) for device in ("ash", "elm")]
     for number, data in enumerate(objects):
         store(f"birds/twice/{number}.csv", data)
@@ -107,7 +106,7 @@ def test_dask_fetches_text_three_times_although_it_divides_and_compares_files(st
             address = client.scheduler.address
             result = run_on_dask(HOURLY, ["s3://birds/twice"], scheduler=address, split_bytes=1 << 20)
     assert result.records == 200_000
-    assert round(meter.fetched_bytes / sum(map(len, objects))) == 3
+    assert round(meter.fetched_bytes / sum(map(len, objects))) == 2
 
 
 def test_only_the_range_that_is_read_is_fetched(store, monkeypatch):

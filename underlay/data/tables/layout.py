@@ -170,10 +170,14 @@ class Layout(msgspec.Struct, frozen=True, omit_defaults=True):
     not_missing: tuple[str, ...] = ()
     codes: tuple[Code, ...] = ()
     """The error codes and the doubtful numbers of this file. See `code_verdicts`."""
+    sentinel_cells: tuple[tuple[int, str, str], ...] | None = None
+    """Column, kind and text of the cells that may get a verdict. None if unknown. See `code_search`."""
     stored_codes: dict[str, dict[float, tuple[Code, ...]]] = {}
     """By device and time, the verdicts that override `codes`, because the store has the row already."""
     partial_zone: str = ""
     """A zone other than UTC that some times have, while others have none. See `mixed_zones`."""
+    has_one_offset: bool = False
+    """Whether all times are known to end in the same offset, or in `Z`. See `mixed_zones`."""
 
     def with_missing(self, options: TableOptions) -> Layout:
         """A copy that knows which cells are no values."""

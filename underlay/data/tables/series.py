@@ -21,6 +21,7 @@ from msgspec.structs import replace
 
 from underlay.data import rules
 from underlay.data.meaning import UNIX_S_MAX, unit_name
+from underlay.data.tables.checking.code_search import SentinelSearch
 from underlay.data.tables.checking.file_rules import apart
 from underlay.data.tables.checking.series_rules import Rows, check_series
 from underlay.data.tables.checking.stray_quotes import about_stray_quotes
@@ -331,7 +332,7 @@ def _evenly_spaced(rows: Rows) -> list[list[str]]:
 
 
 def _searched(path: Path, layout: Layout, options: TableOptions) -> tuple[Layout, bool]:
-    """Scan the whole file for its encoding, later headers, skipped rows, totals and missing zones.
+    """Scan the whole file for its encoding, later headers, skipped rows, totals, sentinels and zones.
 
     Return the updated layout, and whether the file may have quotes.
     """
@@ -339,7 +340,8 @@ def _searched(path: Path, layout: Layout, options: TableOptions) -> tuple[Layout
     if layout.container not in ("text", "workbook"):
         return zones.finish(path, with_skipped_rows(path, layout)), False
     heading = recurring_heading(layout).encode(layout.encoding, "replace")
-    layout, recurs, quoted = search(path, layout, options, heading, zones.add)
+    sentinels = SentinelSearch(layout)
+    layout, recurs, quoted = search(path, layout, options, heading, (zones.add, sentinels.add))
     if recurs and not layout.has_payloads:
         layout = with_sections(path, layout)
     if options.schema:
@@ -347,7 +349,7 @@ def _searched(path: Path, layout: Layout, options: TableOptions) -> tuple[Layout
             if width != len(places) or -1 in places:
                 raise mismatch(f"the header in line {line} has other columns")
     layout = note_total_rows(path, with_skipped_rows(path, layout))
-    return zones.finish(path, layout), quoted
+    return zones.finish(path, sentinels.finish(layout)), quoted
 
 
 @reads_file

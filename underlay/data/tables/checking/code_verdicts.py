@@ -68,12 +68,21 @@ def with_codes(path: Path, layout: Layout, *, may_drop: bool, computed: Collecti
     by_place = {column.at: column for column in (*layout.columns, *layout.fields) if column.at not in roles}
     numeric = {column.at for name in computed if (column := find_column(layout, name))}
     fields = [column for at, column in by_place.items() if not column.text or at in numeric]
+    sentinel_cells = layout.sentinel_cells
+    layout = replace(layout, sentinel_cells=None)  # tasks do not need them
     if layout.has_payloads or not fields:
         return layout
     layout = replace(layout, codes=())
     columns: _Columns = defaultdict(_Numbers)
-    for block in suspect_rows(path, layout, [column.at for column in fields]):
-        _add(columns, block, layout, fields)
+    if sentinel_cells is None:
+        for block in suspect_rows(path, layout, [column.at for column in fields]):
+            _add(columns, block, layout, fields)
+    fields_by_place = {column.at: column for column in fields}
+    for at, kind, cell in sentinel_cells or ():
+        if at in fields_by_place:
+            column = fields_by_place[at]
+            kind_name = name_of(kind) if has_codes_by_kind(layout, column) else ""
+            _add_cells(columns, layout, column, kind_name, [cell])
     # All sentinels are known by now. Further rows can only show that they are amid the other values.
     undecided = [key for key, numbers in columns.items() if numbers.sentinels]
     remaining = blocks(path, layout)
@@ -113,13 +122,17 @@ def _add(columns: _Columns, block: Block, layout: Layout, fields: Collection[Fie
         else:
             cells_by_kind[""] = list(dict.fromkeys(map(itemgetter(column.at), rows)))
         for kind, distinct_cells in cells_by_kind.items():
-            parse = value_parser(layout, replace(column, text=False), kind)
-            values = [value for value in map(parse, distinct_cells) if isinstance(value, int | float)]
-            others = [value for value in values if value not in _SENTINELS and abs(value) < inf]
-            numbers = columns[column, kind]
-            numbers.sentinels |= _SENTINELS.intersection(values)
-            numbers.low = min([numbers.low, *others])
-            numbers.high = max([numbers.high, *others])
+            _add_cells(columns, layout, column, kind, distinct_cells)
+
+
+def _add_cells(columns: _Columns, layout: Layout, column: Field, kind: str, cells: list[str]) -> None:
+    parse = value_parser(layout, replace(column, text=False), kind)
+    values = [value for value in map(parse, cells) if isinstance(value, int | float)]
+    others = [value for value in values if value not in _SENTINELS and abs(value) < inf]
+    numbers = columns[column, kind]
+    numbers.sentinels |= _SENTINELS.intersection(values)
+    numbers.low = min([numbers.low, *others])
+    numbers.high = max([numbers.high, *others])
 
 
 def _is_settled(layout: Layout, column: Field, kind: str, numbers: _Numbers) -> bool:

@@ -192,6 +192,7 @@ def stored_as(own: Layout, shared: Layout) -> Layout:
         "unit_lines",
         "comma_in_time",
         "row_widths",
+        "sentinel_cells",
         "diagnostics",
     )
     return replace(shared, **{name: getattr(own, name) for name in stored}).noting(*shared.diagnostics)

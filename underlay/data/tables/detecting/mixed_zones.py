@@ -13,6 +13,7 @@ from contextlib import suppress
 from datetime import timedelta, timezone
 from pathlib import Path
 
+import numpy as np
 from msgspec.structs import replace
 
 from underlay.data import rules
@@ -32,11 +33,12 @@ _FORMATS_WITH_OPTIONAL_ZONE = ("iso", "dmy", "mdy", "ymd")
 _ZONE_BYTES = b"+-:Z/T"
 """A zone has one of these, as in `-05`, `CET` or `Asia/Tokyo`."""
 _FORM_SQL = "strlen({time}), suffix({time}, 'Z'), contains({time}, '+'), {time} like '%:%-%'"
+_OFFSET = re.compile(rb"(?:Z|[-+]\d\d:?\d\d|\+\d\d)\Z")
 _SKELETONS_MAX = 1 << 16
 
 
 class ZoneSearch:
-    """Searches one file. To save a pass, a caller that reads its raw text gives all of that to `add`."""
+    """Searches one file. To save a pass, a caller that reads its raw text gives the rows to `add`."""
 
     def __init__(self, layout: Layout) -> None:
         has_stated_zone = bool(layout.timezone) or joins_zones(layout)
@@ -44,18 +46,25 @@ class ZoneSearch:
         self._applies = may_have_zones and not has_stated_zone
         self._layout = layout
         self._raw_forms: _Forms | None = None
+        self._offsets: set[bytes] = set()
+        """The results of `_common_offset` so far."""
 
     def add(self, chunk: bytes) -> None:
         """Examine the next lines."""
-        if not self._applies or self._layout.line_end != "\n":
+        if self._layout.time and not self._layout.timezone and (not self._offsets or self._has_one_offset()):
+            self._offsets.add(_common_offset(chunk, self._layout))
+        if not self._applies:
             return
-        if self._raw_forms is None:
-            self._raw_forms = _Forms(self._layout)
-            *_above_rows, chunk = chunk.split(b"\n", self._layout.first_line - 1)
-        self._raw_forms.add_lines(chunk)
+        forms = self._raw_forms = self._raw_forms or _Forms(self._layout)
+        if not self._has_one_offset() or not (forms.has_z or forms.has_other_zone):
+            forms.add_lines(chunk)
+
+    def _has_one_offset(self) -> bool:
+        return len(self._offsets) == 1 and b"" not in self._offsets
 
     def finish(self, path: Path, layout: Layout) -> Layout:
         """Note the result in the file's layout. Raises InputError."""
+        layout = replace(layout, has_one_offset=self._has_one_offset() and not layout.sections)
         if not self._applies:
             return layout
         forms = self._raw_forms
@@ -144,6 +153,28 @@ class _Forms:
         closing_quote = b'"' * (line.count(b'"') % 2)  # a cell may continue in the next line
         data = repaired(1, line.removesuffix(b"\r") + closing_quote + b"\n", self._layout)
         return (cells for _, cells in cells_of((1, data), self._layout.separator))
+
+
+def _common_offset(chunk: bytes, layout: Layout) -> bytes:
+    """The offset in which the times of all lines end. Empty if there is none, or if a line is irregular."""
+    separator = layout.separator.encode()
+    quoted = b"".join(chunk.split(b'"')[1::2]) if b'"' in chunk else b""
+    if separator in quoted or b"\n" in quoted or separator == b" " or layout.comma_in_time:
+        return b""
+    data = chunk.replace(b'"', b"").replace(b"\r", b"").rstrip(b"\n") + b"\n"
+    text = np.frombuffer(data, np.uint8)
+    cell_ends = np.flatnonzero((text == separator[0]) | (text == ord("\n")))
+    width = len(layout.names)
+    regular_line = separator * (width - 1) + b"\n"
+    if text[cell_ends].tobytes() != regular_line * (len(cell_ends) // width):
+        return b""
+    time_ends = cell_ends[layout.time[-1] :: width]
+    match = _OFFSET.search(data, 0, time_ends[0])
+    if not match:
+        return b""
+    are_equal = all((text[time_ends - n] == byte).all() for n, byte in enumerate(reversed(match[0]), 1))
+    follow_digits = are_equal and text[time_ends - len(match[0]) - 1].tobytes().isdigit()
+    return match[0] if follow_digits else b""
 
 
 def _read_forms(path: Path, layout: Layout) -> _Forms:

@@ -120,18 +120,20 @@ def search(
     layout: Layout,
     options: TableOptions,
     word: bytes = b"",
-    on_chunk: Callable[[bytes], None] = lambda _: None,
+    on_rows: Sequence[Callable[[bytes], None]] = (),
 ) -> tuple[Layout, bool, bool]:
     """Scan the file's raw bytes for what its first lines cannot show. Parsing rows would be much slower.
 
     Returns the layout, whether `word` may occur twice, and whether there may be quotes. The layout's encoding
-    is updated if the first character outside ASCII comes after the first block. `on_chunk` gets the bytes.
+    is updated if the first character outside ASCII comes after the first block. Each of `on_rows` gets
+    all lines below the header, or none if they are not plain bytes that end in line feeds.
     """
     if layout.container in ("workbook", "parquet") or is_wide(layout.encoding):
         return layout, True, True
     word_count = 0
     has_quotes = False
     is_ascii_so_far = True
+    lines_above = layout.first_line - 1
     with containers.unpacked(path, layout.packing) as file:
         chunks = iter(lambda: file.read(BLOCK_BYTES) + file.readline(BLOCK_BYTES), b"")
         for n, chunk in enumerate(chunks):
@@ -139,7 +141,12 @@ def search(
                 is_ascii_so_far = False
                 if n > 0:  # the encoding was already guessed from the first chunk
                     layout = _with_encoding(layout, chunk, options)
-            on_chunk(chunk)
+            rows = chunk.split(b"\n", lines_above)[-1]
+            if lines_above:
+                lines_above = max(0, lines_above - chunk.count(b"\n"))
+            if layout.line_end == "\n" and not lines_above:
+                for add in on_rows:
+                    add(rows)
             has_quotes = has_quotes or b'"' in chunk
             # A search for one byte is faster still, and the rows rarely have all letters of the word.
             if word and word_count < 2 and all(byte in chunk for byte in word):

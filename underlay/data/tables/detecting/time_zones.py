@@ -36,8 +36,8 @@ def zones_in(path: Path, layout: Layout) -> list[str]:
         rows = (cells for _, cells in aligned_cells(block, layout))
         if not search.zones:
             search.add_first_time(rows)
-            if search.zones and not search.has_zone_in_cells:
-                break  # `mixed_zones` notices if later times have one
+            if search.zones and (layout.has_one_offset or not search.has_zone_in_cells):
+                break  # `mixed_zones` has compared the later times with this one
         if number == 0 and layout.container == "jsonl" and search.covers_json_lines(path):
             break
         if layout.sections:  # below another header, the time may be in another column
