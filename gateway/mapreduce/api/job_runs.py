@@ -7,7 +7,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
-from datetime import UTC, datetime, timedelta
+from datetime import UTC
 from math import inf
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -21,7 +21,7 @@ from gateway.mapreduce.compute.interval_files import with_file_intervals
 from gateway.mapreduce.data.errors import OBJECT_FILE, JobFailed
 from gateway.mapreduce.duplicates.planning import plan_again, plan_job
 from gateway.mapreduce.executors.local import run_local
-from gateway.mapreduce.inputs.day_zone import day_zone
+from gateway.mapreduce.inputs.day_zone import day_zone, moves_windows
 from gateway.mapreduce.inputs.splits import InputPlan, Inputs, plan_inputs
 from gateway.mapreduce.inputs.stored.long_kinds import about_unknown_names
 from gateway.mapreduce.loading.job_input import expected_input
@@ -33,7 +33,8 @@ from gateway.mapreduce.model.job import (
     JobSource,
     Plain,
     has_file_options,
-    stated_selection,
+    slide_s,
+    stated_selections,
     with_table,
     with_zone,
 )
@@ -118,7 +119,7 @@ def _with_stated_zone(source: JobSource) -> JobSource:
     if not job.in_zone or times.table_zone(job.table.timezone) is UTC:
         return source
     in_zone = with_zone(source, job.table.timezone)
-    return in_zone if job.window_s or load(in_zone).source != job.source else source
+    return in_zone if job.window_s or stated_selections(load(in_zone)) != stated_selections(job) else source
 
 
 def gateway(at: str | ApiClient) -> JobApiClient:
@@ -222,22 +223,16 @@ def _detected(source: JobSource, inputs: Inputs) -> tuple[JobSource, InputPlan]:
 def _with_file_zone(source: JobSource, plan: InputPlan) -> JobSource:
     """Let the windows and bounds that name no zone follow the files' times. Raises BadFile."""
     job = load(source)
-    has_bounds = job.source.since_s > -inf or job.source.until_s < inf
+    selections = stated_selections(job)
+    has_bounds = any(selection.since_s > -inf or selection.until_s < inf for selection in selections)
     if job.table.timezone or not (job.window_s or has_bounds) or (job.window_s and not job.in_zone):
         return source
 
     def differs_from_utc(zone: str) -> bool:
-        local_job = load(with_zone(source, zone))
-        if stated_selection(local_job) != stated_selection(job):
-            return True
-        if not local_job.timezone:
-            return False
-        # A named zone has one offset in winter and another in summer.
-        starts = (datetime(2025, month, 1, tzinfo=times.table_zone(zone)) for month in (1, 7))
-        offsets_s = ((start.utcoffset() or timedelta()).total_seconds() for start in starts)
-        return any(offset_s % job.window_s for offset_s in offsets_s)
+        moves_bounds = stated_selections(load(with_zone(source, zone))) != selections
+        return moves_bounds or moves_windows(zone, slide_s(job))
 
-    zone = day_zone(plan.tables, differs_from_utc)
+    zone = day_zone(plan.tables, differs_from_utc, slides=slide_s(job) != job.window_s)
     return with_zone(source, zone) if zone else source
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from datetime import datetime, timedelta
 
 from gateway import rules
 from gateway.mapreduce.inputs.splits import AmbiguousFile, FileSplit, as_bad_file
@@ -11,6 +12,7 @@ from underlay.data.tables.detecting.time_zones import zones_in
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.opening.per_file import each_file
 from underlay.data.tables.options import TableOptions
+from underlay.data.tables.parsing.times import table_zone
 from underlay.data.tables.parsing.zone_column import joins_zones
 from underlay.diagnostics import Diagnostic
 from underlay.wording import abridged_list
@@ -18,11 +20,14 @@ from underlay.wording import abridged_list
 _CHOICES_MAX = 4
 
 
-def day_zone(tables: Sequence[FileSplit], differs_from_utc: Callable[[str], bool]) -> str:
+def day_zone(
+    tables: Sequence[FileSplit], differs_from_utc: Callable[[str], bool], *, slides: bool = False
+) -> str:
     """The zone of all times in the tables, or an empty string for UTC. Raises BadFile.
 
     With several zones the user must choose, if one of them would give another result than UTC. Otherwise a
-    growing log would change from local days to UTC days when the clocks change.
+    growing log would change from local days to UTC days when the clocks change. If a window `slides`, UTC is
+    the only choice.
     """
     layouts = [table.layout for table in tables if table.layout]
     with as_bad_file():
@@ -32,9 +37,13 @@ def day_zone(tables: Sequence[FileSplit], differs_from_utc: Callable[[str], bool
     if len(zones) == 1 and local_zones:
         return local_zones[0]
     if any(map(differs_from_utc, local_zones)):
+        advice = "--timezone also takes a name such as Europe/Berlin, whose days follow the clocks"
+        if slides:
+            advice = "sliding windows can only follow UTC"
+            local_zones = []
         problem = (
             f"the times have several zones ({abridged_list(zones, _CHOICES_MAX)}), so it is unclear when a "
-            "day begins; --timezone also takes a name such as Europe/Berlin, whose days follow the clocks"
+            f"day begins; {advice}"
         )
         columns = _columns_with_zones(layouts)
         choices = [
@@ -43,6 +52,16 @@ def day_zone(tables: Sequence[FileSplit], differs_from_utc: Callable[[str], bool
         ]
         raise AmbiguousFile(problem, choices)
     return ""
+
+
+def moves_windows(zone: str, slide_s: float) -> bool:
+    """Whether windows that start every `slide_s` would start at other moments in the zone than in UTC."""
+    if not slide_s:
+        return False
+    # A named zone has one offset in winter and another in summer.
+    starts = (datetime(2025, month, 1, tzinfo=table_zone(zone)) for month in (1, 7))
+    offsets_s = ((start.utcoffset() or timedelta()).total_seconds() for start in starts)
+    return any(not round(offset_s / slide_s, 6).is_integer() for offset_s in offsets_s)
 
 
 def about_day_zone(zone: str) -> Diagnostic:

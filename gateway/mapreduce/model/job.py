@@ -19,9 +19,8 @@ from gateway.mapreduce.inputs.stored.long_kinds import fits
 from gateway.mapreduce.inputs.stored.stored_view import stored_kind
 from gateway.mapreduce.inputs.units import AS_WRITTEN, UNIT_RULE_PARAMETER, UNIT_RULES, Conversions
 from gateway.mapreduce.model.filling import Filling
-from gateway.mapreduce.model.getters import may_read_payloads
+from gateway.mapreduce.model.getters import may_read_payloads, sides_of
 from gateway.mapreduce.model.grouping import Field, Grouping, lag_of
-from gateway.mapreduce.model.joining import NearestJoin
 from gateway.mapreduce.model.operators import Combiner, Functions, Mapper, Operator, Reducer
 from gateway.observations.formats.full_kinds import ANY_SHORTENED
 from underlay.data.meaning import unit_name
@@ -156,10 +155,7 @@ class Job:
     def key_ranges(self) -> KeyRanges:
         """The stored keys that the job needs. A join needs those of both its sides."""
         source = self.source
-        if isinstance(self.mapper, NearestJoin):
-            sides = [self.mapper.left.selection, self.mapper.right.selection]
-        else:
-            sides = [source]
+        sides = _selections_of_sides(self) or [source]
         # An import may have stored a kind under another name than the job uses.
         imported = []
         for side in sides:
@@ -234,6 +230,22 @@ def stated_selection(job: Job) -> Selection:
     if job.filling and job.filling.time_weighted:
         return msgspec.structs.replace(job.source, since_s=job.filling.since_s, until_s=job.filling.until_s)
     return job.source.shifted(-lag_of(job.operator))
+
+
+def stated_selections(job: Job) -> list[Selection]:
+    """`stated_selection`, followed by the selections of a join's sides."""
+    return [stated_selection(job), *_selections_of_sides(job)]
+
+
+def _selections_of_sides(job: Job) -> list[Selection]:
+    return [side.selection for side in sides_of(job.does)]
+
+
+def slide_s(job: Job) -> float:
+    """The time between the starts of a job's windows, or 0 if it has none."""
+    if isinstance(job.operator, Grouping) and job.operator.windows:
+        return job.operator.windows.slide_s
+    return job.window_s
 
 
 def with_windows(job: Job, windows: Windows, selection: Selection) -> Job:

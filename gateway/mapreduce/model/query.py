@@ -259,6 +259,7 @@ class Observations:
         options.setdefault("table", other._table.updated(self._table))
         options.setdefault("units", self._units or other._units)
         options.setdefault("records", self._records or other._records)
+        options.setdefault("in_zone", partial(_join_in_zone, self, keyed_other))
         return Job(join, join.reducer, key_names=key_names, column_types=types, **options)
 
     def map(self, mapper: Mapper, reducer: Reducer, combiner: Combiner | None = None, **options: Any) -> Job:
@@ -284,13 +285,16 @@ class Observations:
 
         return Job(filtered_mapper, reducer, combiner, source=self.selection, **options)
 
-    def _side(self, name: str) -> Side:
-        selected = self.selection.takes()
+    def _side(self, name: str, zone: str = "") -> Side:
+        selection = self.selection
+        if zone and self._in_zone:
+            selection = select(selection.kind, selection.device, *self._span, zone)
+        selected = selection.takes()
         where = self._where
         key = key_getter([getter for _, getter in self._keys])
         if where is None:
-            return Side(name, self.selection, selected, key, self._value)
-        return Side(name, self.selection, lambda record: selected(record) and where(record), key, self._value)
+            return Side(name, selection, selected, key, self._value)
+        return Side(name, selection, lambda record: selected(record) and where(record), key, self._value)
 
     def _column(self, name: str, definition: Any) -> Column:
         value = ONE if isinstance(definition, Count) else self._value
@@ -409,6 +413,15 @@ def _in_zone(span: tuple[float | str | None, float | str | None], job: Job, zone
     if windows.slide_s != windows.size_s or not windows.size_s.is_integer():  # these cannot have a zone
         return with_windows(job, windows, source)
     return with_windows(replace(job, timezone=zone), structs.replace(windows, zone=zone), source)
+
+
+def _join_in_zone(left: Observations, right: Observations, job: Job, zone: str) -> Job:
+    """The join with the bounds of both sides read in the zone."""
+    join = job.mapper
+    if not isinstance(join, NearestJoin):
+        return job
+    join = replace(join, left=left._side(join.left.name, zone), right=right._side(join.right.name, zone))
+    return replace(job, mapper=join)
 
 
 def _key_name(part: str | Getter) -> str:

@@ -19,13 +19,13 @@ from gateway.mapreduce.compute.examination import examine
 from gateway.mapreduce.compute.files import records_of_file
 from gateway.mapreduce.data.errors import NoOutput
 from gateway.mapreduce.data.records import Record
-from gateway.mapreduce.inputs.day_zone import about_day_zone
+from gateway.mapreduce.inputs.day_zone import about_day_zone, moves_windows
 from gateway.mapreduce.inputs.splits import BadFile, FileSplit, InputPlan, Inputs, Selection, plan_inputs
 from gateway.mapreduce.loading.job_input import expected_input, usage_of
 from gateway.mapreduce.loading.job_loading import is_added_bound, load, takes_parameter
 from gateway.mapreduce.loading.usage import wanted_of
 from gateway.mapreduce.model.grouping import Field, Grouping
-from gateway.mapreduce.model.job import ZONE_PARAMETER, JobSource
+from gateway.mapreduce.model.job import ZONE_PARAMETER, JobSource, slide_s
 from gateway.mapreduce.model.joining import NearestJoin
 from gateway.mapreduce.model.query import SEQUENCE
 from gateway.mapreduce.output.input_rules import check_input
@@ -180,7 +180,7 @@ def _about_times(source: JobSource) -> Iterator[Diagnostic]:
             hint = f"For the year, write {time_s:.0f}-01-01."
             yield rules.TIME_BOUND(f"{name} is read as {time_s:.0f} seconds after 1970", hint)
     zone = str(source.parameters.get(ZONE_PARAMETER, ""))
-    if zone and job.window_s > 3600 and not job.timezone:
+    if zone and not job.timezone and moves_windows(zone, slide_s(job)):
         yield rules.UTC_WINDOWS(f"sliding windows follow UTC, and not {zone}")
     elif zone and not job.table.timezone:
         yield about_day_zone(zone)

@@ -104,6 +104,8 @@ def test_a_stated_zone_wins(tmp_path, choice):
         ("", '.window("1d")', LOCAL_DAYS, ["local-days"]),
         ("", '.window("1d", timezone="UTC")', UTC_DAYS, []),
         ("", '.window("2d", "1d")', [5, 13, 8], ["utc-windows"]),
+        ("", '.window("20min", "10min")', [1, 1, 4, 4, 8, 8], ["local-days"]),
+        ("", '.window("14min", "7min")', [1, 1, 4, 4, 8, 8], ["utc-windows"]),
         ('since="2025-03-02"', "", [12], ["local-days"]),
         ('since="2025-03-02T00:00Z"', '.window("1d")', [8], ["local-days"]),
     ],
@@ -140,6 +142,42 @@ def test_several_offsets_matter_only_if_they_move_a_window_or_a_bound(tmp_path):
     for parameters in ({"window": "2h"}, {"window": "1w"}, {"window": "1h", "since": "2025-03-02"}):
         with pytest.raises(Ambiguous, match="several zones"):
             run(path, **parameters)
+
+
+def test_several_offsets_that_would_move_sliding_windows_lead_to_a_question(tmp_path):
+    path = written(tmp_path, "cells", ["+01:00", "+01:00", "+02:00"])
+
+    def sliding(size, slide):
+        return Observations().key("device").window(size, slide).aggregate(rain=Sum())
+
+    for size, slide in [("2h", "1h"), ("200ms", "100ms")]:
+        assert run(path, sliding(size, slide)).result.records == 3
+    with pytest.raises(Ambiguous, match="sliding windows can only follow UTC") as question:
+        run(path, sliding("2d", "1d"))
+    (choice,) = question.value.choices
+    assert sums(run(path, sliding("2d", "1d"), choice.options)) == [5, 13, 8]
+
+
+@pytest.mark.parametrize(
+    ("left", "right", "local", "in_utc"),
+    [
+        ({"since": "2025-03-02"}, {}, [(4, 4), (8, 8)], [(8, 8)]),
+        ({}, {"until": "2025-03-02"}, [(1, 1), (4, 1), (8, 1)], [(1, 1), (4, 4), (8, 4)]),
+    ],
+)
+def test_the_bounds_of_a_join_follow_the_offset(tmp_path, left, right, local, in_utc):
+    job = Observations(**left).key("device").join(Observations(**right))
+
+    def pairs(outcome):
+        return [(row["left"], row["right"]) for _, row in outcome.result.rows()]
+
+    path = written(tmp_path, "cells", ["+10:00"] * 3)
+    outcome = run(path, job)
+    assert (pairs(outcome), about_zones(outcome)) == (local, ["local-days"])
+    assert pairs(run(path, job, TableOptions(timezone="+10:00"))) == local
+    assert pairs(run(path, job, TableOptions(timezone="UTC"))) == in_utc
+    with pytest.raises(Ambiguous, match="several zones"):
+        run(written(tmp_path, "cells", ["+01:00", "+01:00", "+02:00"]), job)
 
 
 @pytest.mark.parametrize("place", [20_000, -1])
