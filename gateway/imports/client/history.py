@@ -74,4 +74,11 @@ def run_undo(client: ApiClient, import_id: str, on_removed: Callable[[int], None
         removed += progress.removed
         on_removed(removed)
         if progress.state == "undone":
-            return removed
+            break
+    from gateway.imports.client.dated_gaps import update_gaps  # noqa: PLC0415 (it loads NumPy)
+
+    try:
+        update_gaps(client, import_id)
+    except ImportFailed as error:
+        raise ImportFailed(f"{error.__cause__ or error}; repeat the undo to finish it") from error
+    return removed
