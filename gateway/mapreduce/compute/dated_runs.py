@@ -52,11 +52,13 @@ def with_dated_gaps(job: Job, plan: InputPlan) -> InputPlan:
 
 def gap_records(split: FileSplit, wanted: views.Wanted) -> Iterator[Record]:
     """The gap records that follow a split's files."""
-    no_values = GAP_FIELDS | dict.fromkeys(wanted.aggregated)
     for file in split.files:
+        layout = file.layout
+        if not layout or not layout.gaps_after:
+            continue
         labels: dict[tuple[str, str, float], dict[str, Any]] = {}
-        ends = file.layout.gaps_after if file.layout else ()
-        if ends and {*wanted.columns, *wanted.words}.difference(wanted.aggregated):
+        ends = layout.gaps_after
+        if {*wanted.columns, *wanted.words}.difference(wanted.aggregated):
             # The job may group by other cells, so a gap record needs those of the reading before it.
             for record in _records(file, Selection()):
                 if (record.device, record.kind, record.t_event) in ends:
@@ -65,6 +67,15 @@ def gap_records(split: FileSplit, wanted: views.Wanted) -> Iterator[Record]:
             labels = {end: {} for end in ends}
         for (device, kind, last_s), cells in labels.items():
             time_s = last_s + GAP_DELAY_S
+            # A job may aggregate another kind by its name. This gap must not end that kind's hold.
+            other_kinds = {
+                name
+                for other, names in layout.value_aliases.items()
+                if layout.kind_aliases.get(other, other) != kind
+                for name in names
+            }
+            names = [name for name in wanted.aggregated if name not in other_kinds]
+            no_values = GAP_FIELDS | dict.fromkeys(names)
             yield UnnumberedRow(device, 0, kind, time_s, time_s, cells | no_values | {EMPTY_CELLS: ()})
 
 

@@ -65,16 +65,22 @@ class RowView:
 
         instant = attrgetter("id.device", "t_event", "id.sequence")
         labels: dict[str, dict[str, Any]] = {}  # of each device's latest row
+        labels_of_series: dict[tuple[str, str], dict[str, Any]] = {}
         for (device, _, _), of_instant in groupby(sorted(joinable, key=instant), instant):
             observations = {Exported.of(Record.of(observation)): observation for observation in of_instant}
             for row in self._builder.rows(list(observations)):
                 if isinstance(row, TableRow):
                     labels[device] = self._tables[row.table].labels(row)
+                    if not self._tables[row.table].is_wide:  # another kind's row has other cells
+                        labels_of_series |= {
+                            (device, reading.kind): labels[device] for reading in row.readings
+                        }
                     yield from self._tables[row.table].records(row, observations, takes, watch)
                 else:
                     for record in self._stored.selected([observations[row]], takes):
                         if is_gap_record(record):
-                            record.fields = labels.get(device, {}) | record.fields
+                            cells = labels_of_series.get((device, row.kind), labels.get(device, {}))
+                            record.fields = cells | record.fields
                         yield self._watched(record)
 
     def _watched(self, record: Record) -> Record:
@@ -98,6 +104,7 @@ class _TableView:
 
     def __init__(self, table: ImportedTable, wanted: Wanted, stored: StoredView, lookups: Lookups) -> None:
         self._table = table
+        self.is_wide = table.layout.wide
         self._wanted = wanted
         self._stored = stored
         self._layout = layout = view(table.layout, wanted)
@@ -182,6 +189,8 @@ class _TableView:
         for record in (*records, *operands):
             if "value" in self._wanted.attributes:
                 _ = record.value  # cache the value before other numeric fields are added
+            if self._layout.kind >= 0 and not cells.keys() >= set(self._stored.operands(record.kind)):
+                self._stored.with_columns(record)  # the job names this row's kind as a column
             for name, cell in cells.items():
                 record.add_field(name, cell)
         for _ in watch(operands):  # it is lazy, and notes each unit as it advances
@@ -193,9 +202,7 @@ class _TableView:
         if not self._wanted.gaps:
             return {}
         fields = [field for field in self._named if field.at not in self._aggregated]
-        labels = {field.name: self._parsers[field](row.cells[field.at]) for field in fields}
-        # In a long table, a gap record stands for all values of its row.
-        return labels if self._table.layout.wide else labels | dict.fromkeys(self._wanted.aggregated)
+        return {field.name: self._parsers[field](row.cells[field.at]) for field in fields}
 
     def _reading(self, observation: Observation, row: TableRow) -> Record:
         """Return a reading as a record, in the file's unit if the job inspects its column.

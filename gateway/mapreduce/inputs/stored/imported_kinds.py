@@ -56,6 +56,18 @@ class IntervalTable(msgspec.Struct, frozen=True, array_like=True):
     """See `ImportedTable.implied_interval_s`."""
 
 
+class LongTable(msgspec.Struct, frozen=True, array_like=True):
+    """An imported table with one reading in a row, and those of its columns that a job names."""
+
+    columns: tuple[str, ...]
+    kinds: tuple[str, ...]
+    devices: tuple[str, ...]
+    """Empty for all, and likewise `kinds`."""
+
+    def covers(self, device: str, kind: str) -> bool:
+        return (not self.devices or device in self.devices) and (not self.kinds or kind in self.kinds)
+
+
 class ImportedNames(msgspec.Struct, frozen=True, omit_defaults=True):
     """What the catalogue says about the names in one job."""
 
@@ -69,6 +81,7 @@ class ImportedNames(msgspec.Struct, frozen=True, omit_defaults=True):
     row_kinds: tuple[str, ...] = ()
     """Patterns for the kinds from which rows with these columns are rebuilt."""
     has_wide_tables: bool = False
+    long_tables: tuple[LongTable, ...] = ()
     intervals: tuple[IntervalTable, ...] = ()
     level_kinds: tuple[str, ...] = ()
     """The stored kinds of the tables that have observation levels (`levels`)."""
@@ -87,14 +100,15 @@ class ImportedNames(msgspec.Struct, frozen=True, omit_defaults=True):
         row_columns: set[str] = set()
         row_kinds: set[str] = set()
         level_kinds: set[str] = set()
+        long_tables = []
         for table in tables:
             layout = table.layout
             if level_column(layout.names):
                 level_kinds.update(table.kinds, [EVENT_KIND])
-            for name in columns:
-                field = column_called(layout, name)
-                if not field:
-                    continue
+            named = {name: field for name in columns if (field := column_called(layout, name))}
+            if named and layout.shape == "readings" and not layout.wide:
+                long_tables.append(LongTable(tuple(named), _listed(table.kinds), _listed(table.devices)))
+            for field in named.values():
                 headings.add(field.name)
                 is_field = any(other.at == field.at for other in layout.fields)
                 is_value = layout.value is not None and layout.value.at == field.at
@@ -120,6 +134,7 @@ class ImportedNames(msgspec.Struct, frozen=True, omit_defaults=True):
             row_columns=tuple(sorted(row_columns)),
             row_kinds=tuple(sorted(row_kinds)) if len(row_kinds) <= _KINDS_MAX else ("*",),
             level_kinds=tuple(sorted(level_kinds)),
+            long_tables=tuple(long_tables),
             has_wide_tables=any(table.layout.wide for table in tables),
             intervals=tuple(
                 IntervalTable(
@@ -166,6 +181,10 @@ class ImportedNames(msgspec.Struct, frozen=True, omit_defaults=True):
         may_be_asked = wanted.has_open_records and not {"kind", "value"}.isdisjoint(wanted.attributes)
         for name in (*wanted.columns, *wanted.words):
             if name in self.row_columns:
+                return True
+            # A gap record gets its key from the row before it.
+            is_label = wanted.gaps and name not in wanted.aggregated
+            if is_label and any(name in table.columns for table in self.long_tables):
                 return True
             if name in self.kind_columns and (may_be_asked or name not in wanted.separable):
                 return True

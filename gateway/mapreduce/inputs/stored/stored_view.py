@@ -92,6 +92,7 @@ class StoredView:
         self.needs_columns = groups_by_heading or reads_rows or counts_by_column
         """Whether records are skipped if they have none of the columns that the job names."""
         self._remainders = remainders
+        self._long_tables = imported.long_tables
         self.operands = lru_cache(maxsize=1024)(self._find_operands)
         self._imported = [alias for alias in imported.kinds if _is_wanted(alias, wanted)]
         self._event_kinds = {alias.name for alias in self._imported if alias.field}
@@ -129,6 +130,10 @@ class StoredView:
         if unit and isinstance(record.fields.get("celsius"), int | float):
             value = round(convert(record.fields.pop("celsius"), "°C", unit), CELSIUS_DIGITS - 1)
             record.fields = {"value": value, "unit": unit} | record.fields
+        if observation.payload == GAP_PAYLOAD:  # in a long table, it stands for all values of a row
+            for table in self._long_tables:
+                if table.covers(observation.id.device, observation.kind):
+                    record.fields |= {name: None for name in self._wanted.aggregated if name in table.columns}
         return self._convert(record)
 
     def changes(self, observation: Observation) -> bool:

@@ -137,3 +137,51 @@ def test_a_gap_applies_to_the_columns_that_a_job_names(store, form, settings):
     import_files(files, store)
     assert cells(run_local(daily(**settings), files)) == [6000, 6000]
     assert over_store(store, **settings) == [6000, 6000]
+
+
+TWO_KINDS = (
+    "time,kind,value,volt,phase\n",
+    "{time},power,{value},230,a\n{time},spare,5,12,b\n",
+)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("settings", "expected"),
+    [
+        ({"value": "volt"}, [460, 460, 24, 24]),
+        ({"value": "Volt"}, [460, 460, 24, 24]),
+        ({"value": "volt", "by": "phase"}, [460, 460, 24, 24]),
+        ({"value": "power"}, [6000, 6000]),
+        ({"value": "power", "by": "phase"}, [6000, 6000]),
+        ({"value": "volt", "kind": "power", "gap_max": "1d"}, [3450, 2530]),
+    ],
+    ids=str,
+)
+def test_a_gap_applies_to_the_further_columns_of_its_own_series(store, settings, expected):
+    files = [day_file(day, form=TWO_KINDS) for day in (1, 2)]
+    import_files(files, store)
+    assert cells(run_local(daily(**settings), files)) == expected
+    assert over_store(store, **settings) == expected
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("order", "undone", "minutes"),
+    [
+        pytest.param((1, 2, 3), 2, WHOLE_DAY, id="a gap opens"),
+        pytest.param((1, 2, 3), 2, MORNING, id="two gaps become one"),
+        pytest.param((1, 2, 3), 1, MORNING, id="the run before a gap"),
+        pytest.param((3, 2, 1), 3, MORNING, id="the run after a gap"),
+        pytest.param((1, 3, 2), 3, WHOLE_DAY, id="the run after a filled gap"),
+    ],
+)
+def test_an_undo_leaves_the_gaps_of_the_remaining_files(store, order, undone, minutes):
+    files = {day: day_file(day, minutes) for day in order}
+    ids = {day: import_files(file, store).id for day, file in files.items()}
+    assert undo_import(ids[undone], store) == len(minutes)
+    remaining = [file for day, file in files.items() if day != undone]
+    for settings in ({"until": "2025-06-05"}, {"gap_max": "2d"}):
+        assert over_store(store, **settings) == cells(run_local(daily(**settings), remaining))
+    import_files(files[undone], store)
+    assert over_store(store) == cells(run_local(daily(), list(files.values())))
