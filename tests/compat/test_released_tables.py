@@ -136,6 +136,29 @@ def stored_rows(service, job, **parameters):
 
 
 @pytest.mark.slow
+def test_importing_again_adds_only_the_equal_rows_that_were_left_out(service):
+    """Release 0.11.0 stored one of two equal neighbours, as if the file had only that row."""
+    import_files(written(f"time,litres\n{A},10\n{B},10\n{C},10\n", "watering"), service.folder)
+    whole = written(f"time,litres\n{A},10\n{B},10\n{B},10\n{C},10\n", "watering")
+    assert [import_files(whole, service.folder).new for _ in range(2)] == [1, 0]
+    (row,) = stored_rows(service, "resample", device="watering", how="sum", window="1d")
+    assert row["value"] == 40
+
+
+@pytest.mark.parametrize(
+    ("readings", "by_default", "without_zeros"),
+    [("100 101 0 0 0 104 105", 106, 5), ("0.00 0.00 100 101 102", 102, 2), ("100 101 0 0 1 2", 3, 3)],
+    ids=["a boot", "a boot at the start", "a real restart"],
+)
+def test_missing_zero_leaves_out_what_a_counter_reports_while_it_boots(readings, by_default, without_zeros):
+    rows = [f"2025-05-01T1{hour}:00Z,{value}\n" for hour, value in enumerate(readings.split())]
+    path = written("time,energy\n" + "".join(rows))
+    for missing, expected in [((), by_default), (("0",), without_zeros), (("energy=0",), without_zeros)]:
+        source = source_of("resample", {"how": "increase", "window": "1d"}, TableOptions(missing=missing))
+        assert [row["value"] for row in QueryResult(run(source, "local", [path])).rows] == [expected]
+
+
+@pytest.mark.slow
 def test_a_default_kind_that_the_store_lacks_gives_no_rows(service):
     store(service, "gauge", "rain", [2])
     Path("mean.py").write_text(
