@@ -40,6 +40,7 @@ from gateway.storage.reader import PAGE_KEYS, problem_of
 from gateway.storage.series.keys import PREFIX, BlockKey, end_of
 from kv.client import Client, Reply
 from kv.slots import slot_of
+from underlay.data.tables.checking.dated_gaps import GAP_DELAY_S
 from underlay.node import Context
 
 _PAGES_PER_SPLIT = 8
@@ -261,7 +262,9 @@ class _Counting:
         """Cut a slot by time."""
         ranges = self._ranges
         matches = (_TIME_IN_KEY.search(sample.key) for sample in self._samples[slot])
-        times = sorted(match[1] for match in matches if match)
+        # A sample may be a gap record, which must stay with the row just before it.
+        times_s = sorted(float(match[1]) - 3 * GAP_DELAY_S for match in matches if match)
+        times = [b"%017.3f" % time_s for time_s in times_s if time_s > 0]
         # `step` samples make about one split, so cut at every `step`-th time.
         step = max(1, len(times) * size // total)
         end = ranges.high or b"\xff"  # an open end sorts after every time

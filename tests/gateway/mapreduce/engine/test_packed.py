@@ -27,6 +27,7 @@ from kv.slots import SLOTS, slot_of
 from tests.gateway.mapreduce.scene import BY_KIND, Scene, sequential
 from tests.gateway.scripted_tier import ScriptedTier
 from tests.scripted import ScriptedContext
+from underlay.data.tables.checking.dated_gaps import GAP_DELAY_S
 
 ALL_SLOTS = ((0, SLOTS - 1),)
 EVERYTHING = KeyRanges((b"*",))
@@ -106,6 +107,18 @@ def test_packing_between_any_two_commands_neither_hides_nor_repeats_a_reading(se
     read_back = [observation for split in splits for observation in read(tier, split, step)[0]]
     expected = [row for row in stored if row.kind != "other" and since_s <= row.t_event <= until_s]
     assert sorted(read_back, key=Observation.key) == sorted(expected, key=Observation.key)
+
+
+def test_a_gap_record_stays_in_the_split_of_the_row_before_it(monkeypatch):
+    tier = ScriptedTier()
+    monkeypatch.setattr(range_planning, "KEYS_PER_SPLIT", 40)
+    times_s = [hour * 3600 + n * GAP_DELAY_S for hour in range(1, 100) for n in range(3)]
+    for reading in readings("a", "t", times_s):
+        tier.do(b"SET", reading.key(), reading.encode())
+    splits = plan(tier, replace(EVERYTHING, whole_rows=True), monkeypatch)
+    firsts_s = [read(tier, split, tier.step)[0][0].t_event for split in splits]
+    assert len(firsts_s) > 2
+    assert {time_s % 3600 for time_s in firsts_s} == {0}
 
 
 def test_a_piece_within_a_block_is_in_key_order_and_sees_one_following_reading():
