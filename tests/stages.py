@@ -60,6 +60,7 @@ LONG = (
 SAMPLED = (
     # Tables of inputs, where each case runs a whole job or import.
     "tests/birdhouse/cli/test_broken_lines.py",
+    "tests/compat/test_pinned_answers.py",
     "tests/gateway/imports/client/test_applied_meanings.py",
     "tests/gateway/imports/client/test_conflicts.py",
     "tests/gateway/imports/client/test_stored_before.py",
