@@ -2,42 +2,29 @@
 
 from __future__ import annotations
 
-from functools import cached_property, lru_cache
-from pathlib import Path
-from typing import TYPE_CHECKING
+from functools import cached_property
 
 import msgspec
 
 from edge.sensors.datasets import REPLAY_START_S, RegularTrack, Sample
 from edge.sensors.values import number_payload
-from underlay.data.meaning import convert
-from underlay.data.tables.options import TableOptions
-
-if TYPE_CHECKING:
-    from underlay.data.tables.replaying import ReplayedTable
 
 Points = list[tuple[float, float]]
 """Times and values, in the order of time."""
 
 
-class Recording(msgspec.Struct, frozen=True):
-    """A table and how to read it."""
+class Recording:
+    """A file of readings. The plan supplies a subclass that can read it."""
 
+    __slots__ = ()
     path: str
-    options: TableOptions
-    wanted_kind: str = ""
-    column: int | None = None
-    """The index of the column to read in place of `value`. A run stores it, and so keeps its values."""
-
-    def table(self) -> ReplayedTable:
-        """The table as it is now. It stays the same object while the file is unchanged. Raises InputError."""
-        from underlay.data.tables.replaying import file_version  # noqa: PLC0415 (imports numpy)
-
-        return _table(msgspec.msgpack.encode(self), file_version(Path(self.path)))
 
     def points(self, kind: str, device: str) -> Points:
         """The numbers of one series. Raises InputError."""
-        return self.table().contents().points(kind, device)
+        raise NotImplementedError
+
+    def converted(self, value: float, unit: str, new_unit: str) -> float:
+        raise NotImplementedError
 
 
 class RecordedSeries(msgspec.Struct, frozen=True):
@@ -73,7 +60,7 @@ class RecordedTrack(RegularTrack):
         time_s, value = points[index]
         sent_unit = self._series.sent_unit
         if sent_unit:
-            value = convert(value, self._series.unit, sent_unit)
+            value = self._series.recording.converted(value, self._series.unit, sent_unit)
         t_event = time_s + lap * lap_s if self._series.has_times else REPLAY_START_S + k * step_s
         return Sample(t_event, number_payload(value, sent_unit), is_large=False)
 
@@ -81,11 +68,3 @@ class RecordedTrack(RegularTrack):
     def _points(self) -> Points:
         # Loaded late: a resumed network counts the samples of earlier sensors, whose files may be gone.
         return self._series.recording.points(self._series.kind, self._series.device)
-
-
-@lru_cache(maxsize=256)
-def _table(packed: bytes, version: tuple[int, int] | None) -> ReplayedTable:
-    from underlay.data.tables.replaying import ReplayedTable  # noqa: PLC0415 (imports numpy)
-
-    recording = msgspec.msgpack.decode(packed, type=Recording)
-    return ReplayedTable(Path(recording.path), recording.options, recording.wanted_kind, recording.column)

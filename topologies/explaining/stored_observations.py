@@ -21,6 +21,7 @@ from msgspec.structs import replace
 from edge.observation import DEAD_LETTERS, Observation, ObservationId
 from edge.sensors.sensor import SensorConfig, Sensors
 from edge.sensors.values import with_number
+from topologies.planning.sensing.table_recording import decode_recording
 from underlay.clock import DeviceClock, SkewedClock
 from underlay.errors import InputError
 from underlay.faults import AnyFault, SkewClock
@@ -131,7 +132,8 @@ def sensor_kinds(folder: Path) -> set[str]:
 
 def _read_sources(folder: Path) -> _Sources:
     try:
-        return msgspec.json.decode(gzip.decompress((folder / FILE).read_bytes()), type=_Sources)
+        data = gzip.decompress((folder / FILE).read_bytes())
+        return msgspec.json.decode(data, type=_Sources, dec_hook=decode_recording)
     except (OSError, EOFError, zlib.error, msgspec.DecodeError) as error:
         problem = f"has no readable {FILE}, which jobs need; releases up to 0.4.0 did not write it"
         raise InputError(problem, file=folder, hint=_repeat_hint(folder)) from error

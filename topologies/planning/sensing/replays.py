@@ -12,8 +12,9 @@ from typing import TYPE_CHECKING
 import msgspec
 from msgspec.structs import replace
 
-from edge.sensors.recordings import RecordedSeries, Recording
+from edge.sensors.recordings import RecordedSeries
 from gateway.observations.validation import EVENT_S_MAX
+from topologies.planning.sensing.table_recording import TableRecording
 from topologies.rules.workloads import SENSOR_UNITS_DIFFER
 from topologies.spec.model import SensorSettings
 from topologies.spec.validation.sensor_rules import plain_name
@@ -95,7 +96,7 @@ def load_replay(sensor: SensorSettings, key: str, folder: Path) -> Replay:
         raise InputError(str(error), key=f"{key}.table.schema") from error
     try:
         announce(f"reading {path.name}")
-        recording = Recording(str(path), options, sensor.kind)
+        recording = TableRecording(str(path), options, sensor.kind)
         replay = _replay(msgspec.msgpack.encode(recording), sensor.file or "", recording.table())
     except InputError as error:
         parts = (sensor.file, as_spec_keys(error.key or ""))
@@ -139,10 +140,10 @@ def unit_diagnostics(
 
 @lru_cache(maxsize=256)
 def _replay(packed: bytes, file: str, table: ReplayedTable) -> Replay:
-    """Check a packed `Recording`, once for all architectures and seeds. A changed file has a new `table`."""
+    """Check a packed recording, once for all architectures and seeds. A changed file has a new `table`."""
     from underlay.data.tables.checking.units import units_in
 
-    recording = msgspec.msgpack.decode(packed, type=Recording)
+    recording = msgspec.msgpack.decode(packed, type=TableRecording)
     path = Path(recording.path)
     wanted = recording.wanted_kind
     column = table.column_beside_value(wanted)
