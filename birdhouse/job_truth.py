@@ -21,11 +21,11 @@ from gateway.mapreduce.api.job_runs import Outcome
 from gateway.mapreduce.inputs.splits import Selection
 from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.output.results import Result, Table
+from gateway.times import zone_of
 from topologies.formats import cell_text
 from topologies.reporting.answer.phrases import listed
 from topologies.reporting.charts.job_layout import RUN, TRUE, Layout, is_number
 from topologies.rules.runs import UNDER_WAY
-from underlay.data.times import zone_of
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
 from underlay.wording import counted

@@ -22,12 +22,12 @@ from gateway.api_client import ApiClient
 from gateway.mapreduce.api import job_frames, job_outputs, job_runs
 from gateway.mapreduce.api.job_runs import Outcome
 from gateway.mapreduce.model.job import Job, Plain
+from gateway.tables.ambiguity import Ambiguous
+from gateway.tables.options import TableOptions
+from gateway.tables.schema import embedded
+from gateway.times import zone_of
 from topologies.formats import cell_text
 from topologies.notebook_view import ROWS_MAX, Displayed, View
-from underlay.data.tables.ambiguity import Ambiguous
-from underlay.data.tables.options import TableOptions
-from underlay.data.tables.schema import embedded
-from underlay.data.times import zone_of
 from underlay.diagnostics import Diagnostic, collecting, report, visible
 from underlay.errors import BirdhouseError, InputError, unknown
 from underlay.kernel.system import POSIX

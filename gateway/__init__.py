@@ -13,7 +13,8 @@ An observation passes these packages in order:
 
 Other questions:
 
-- How does a file reach the store? `imports`.
+- What does a file mean? `tables`. How does it reach the store? `imports`.
+- What does a name or a unit mean, in tables and in messages? `meaning`. And a time or a zone? `times`.
 - What sends from a real birdhouse? `sending`.
 - Who answers a read? `queries`, which asks the other gateways through `peers`, and the store through
   `store_queries`. `letter_listing` chooses the dead letters that it shows.

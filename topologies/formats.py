@@ -10,7 +10,7 @@ from math import floor, inf, isclose, isinf
 
 import msgspec
 
-from underlay.data.formulas import escape_formula
+from gateway.tables.formulas import escape_formula
 from underlay.power.energy import YEAR_S
 from underlay.wording import counted, links_and_channels
 

@@ -23,7 +23,7 @@ Start at `node`, which is all that a protocol sees, and then `plan`, which is al
 - Is `gateway` our package or the user's module? `own_packages`
 - What if the processor cannot run DuckDB? `duckdb_guard`
 - Which modules only give users a stable import path? `aggregates`, `link`, `trace`
-- Where are the reader of tables and the generic helpers? `data`, `support`
+- Where are the generic helpers? `support`
 """
 
 import underlay.duckdb_guard  # noqa: F401  (importing it installs the guard)

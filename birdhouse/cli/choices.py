@@ -7,8 +7,8 @@ from collections.abc import Sequence
 
 import msgspec
 
-from underlay.data.tables.ambiguity import Ambiguous, Choice
-from underlay.data.tables.options import TableOptions
+from gateway.tables.ambiguity import Ambiguous, Choice
+from gateway.tables.options import TableOptions
 
 
 def with_commands(error: Ambiguous, arguments: Sequence[str]) -> str:

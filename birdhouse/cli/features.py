@@ -128,7 +128,7 @@ def _sql(folder: Path) -> None:
     import duckdb
 
     from gateway.mapreduce.api.job_sql import run_sql
-    from underlay.data.tables.options import TableOptions
+    from gateway.tables.options import TableOptions
 
     file = str(folder / "readings.parquet")
     with duckdb.connect(config={"autoinstall_known_extensions": False}) as database:

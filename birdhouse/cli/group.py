@@ -18,7 +18,7 @@ from birdhouse.cli import usage_hints
 from birdhouse.cli.choices import with_commands
 from birdhouse.cli.examples import suggest_copying
 from birdhouse.cli.pipes import outliving_readers
-from underlay.data.tables.ambiguity import Ambiguous
+from gateway.tables.ambiguity import Ambiguous
 from underlay.errors import BirdhouseError, InputError
 from underlay.support.packages import explaining_imports
 

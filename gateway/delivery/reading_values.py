@@ -13,9 +13,9 @@ import msgspec
 
 from gateway.mapreduce.data.records import Record
 from gateway.mapreduce.inputs.payload_units import stated_unit, value_field
+from gateway.meaning import base_unit, convert, key_of, plain_names
 from gateway.observations.formats.reading import is_temperature
 from gateway.observations.readings import value_candidates, whole_value
-from underlay.data.meaning import base_unit, convert, key_of, plain_names
 
 TEXT_CHARACTERS_MAX = 200
 _DIGITS_MAX = 10

@@ -6,6 +6,7 @@ import re
 
 from edge.observation import Observation
 from gateway.delivery.reading_values import main_value, one_line
+from gateway.meaning import value_fields
 from gateway.messages import Latest, ValueSummary
 from gateway.observations.formats.credentials import MASK
 from gateway.observations.formats.values import has_failed
@@ -16,7 +17,6 @@ from gateway.observations.readings import (
     value_candidates,
     whole_value,
 )
-from underlay.data.meaning import value_fields
 
 _NIL = b"\xc0"
 _NOT_FINITE = re.compile(rb"\xcb[\x7f\xff][\xf0-\xff].{6}|\xca[\x7f\xff][\x80-\xff]..", re.DOTALL)

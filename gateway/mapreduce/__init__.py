@@ -51,7 +51,7 @@ if TYPE_CHECKING:
     from gateway.mapreduce.data.records import Record
     from gateway.mapreduce.model.job import Job, JobSource
     from gateway.mapreduce.model.query import Observations
-    from underlay.data.tables.options import TableOptions
+    from gateway.tables.options import TableOptions
 
 __all__ = [
     "Aggregate",
@@ -92,7 +92,7 @@ _NOT_AGGREGATES = {
     "Line": "gateway.mapreduce.data.line",
     "Observations": "gateway.mapreduce.model.query",
     "Record": "gateway.mapreduce.data.records",
-    "TableOptions": "underlay.data.tables.options",
+    "TableOptions": "gateway.tables.options",
     "count": "gateway.mapreduce.data.counters",
 }
 

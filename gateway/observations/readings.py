@@ -11,8 +11,8 @@ import msgspec
 
 from edge.observation import Observation
 from edge.sensors.datasets import Measurement, Motion
-from underlay.data.meaning import looks_like_a_time, value_fields
-from underlay.data.tables.parsing.cells import GAP_FIELDS
+from gateway.meaning import looks_like_a_time, value_fields
+from gateway.tables.parsing.cells import GAP_FIELDS
 
 JPEG_START = b"\xff\xd8"
 MAP_OR_ARRAY = re.compile(rb"[\x80-\x9f\xdc-\xdf]")

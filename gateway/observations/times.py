@@ -12,8 +12,8 @@ from datetime import UTC
 from math import inf, isnan
 from typing import NamedTuple
 
+from gateway.times import parse_iso
 from underlay import clock
-from underlay.data.times import parse_iso
 
 UNIX_S_MIN = clock.UNIX_S_MIN
 SKEW_S_MAX = 60.0

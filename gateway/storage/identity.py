@@ -19,6 +19,7 @@ from hashlib import blake2b
 from typing import Any
 
 from edge.observation import Observation, alternate_key
+from gateway.meaning import base_unit, key_of, names_a_source, plain_names, unit_name
 from gateway.observations.formats.credentials import MASK
 from gateway.observations.formats.reading import device_name, kind_name
 from gateway.observations.formats.values import in_base_unit, times_in, unit_field
@@ -26,8 +27,7 @@ from gateway.observations.readings import decode_reading, is_event, notes_of, wh
 from gateway.observations.validation import UNNUMBERED
 from gateway.storage.import_records.tables import REMAINDER_KIND
 from gateway.storage.large_observations import stored_fingerprint, stored_observation, stored_time_s
-from underlay.data.meaning import base_unit, key_of, names_a_source, plain_names, unit_name
-from underlay.data.tables.columns.event_logs import names_a_detector
+from gateway.tables.columns.event_logs import names_a_detector
 
 _DEPTH_MAX = 16
 _SPREADSHEET_DIGITS = 15

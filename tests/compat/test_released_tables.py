@@ -11,8 +11,8 @@ from gateway.cluster.client import client_of
 from gateway.mapreduce.api.job_runs import run, source_of
 from gateway.mapreduce.api.job_sql import run_sql
 from gateway.observations.validation import UNNUMBERED
+from gateway.tables.ambiguity import Ambiguous
 from tests.gateway.service.served import served
-from underlay.data.tables.ambiguity import Ambiguous
 from underlay.security.credentials import Role
 
 pytestmark = pytest.mark.integration

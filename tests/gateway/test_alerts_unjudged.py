@@ -12,9 +12,9 @@ from gateway.delivery.routing.routes import Condition, Route
 from gateway.messages import Devices, Offered
 from gateway.observations.readings import JPEG_START
 from gateway.peers import merge
+from gateway.tables.parsing.cells import GAP_FIELDS
 from tests.gateway.alert_site import Site
 from tests.gateway.scene import ToGateway
-from underlay.data.tables.parsing.cells import GAP_FIELDS
 
 ABOVE = Condition(above=30)
 HOT = Route("phone", kind="temperature", where={"celsius": ABOVE}, on_change=True)

@@ -11,8 +11,8 @@ from edge.observation import Observation, ObservationId
 from gateway.storage.import_records import catalogue
 from gateway.storage.large_observations import Manifest
 from gateway.storage.retention.claims import UNMARKED, ClaimKey, ImportClaim, end_key, mark_of
+from gateway.tables.schema import read_schema
 from tests.gateway.scripted_tier import ScriptedTier
-from underlay.data.tables.schema import read_schema
 
 STORED = Path(__file__).with_name("stored_import")
 STATUS = bytes.fromhex(

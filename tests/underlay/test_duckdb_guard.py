@@ -63,7 +63,7 @@ def test_a_parquet_result_is_refused_before_the_job_runs(python, tmp_path):
 @pytest.mark.usefixtures("crashing")
 def test_jobs_and_the_service_do_without_it(python):
     code = "from underlay.hosting.preload import preload; preload(['duckdb']); "
-    code += "from underlay.data.database import has_duckdb; print(has_duckdb())"
+    code += "from gateway.tables.database import has_duckdb; print(has_duckdb())"
     assert python(OLD_PROCESSOR + code).stdout == "False\n"
 
 

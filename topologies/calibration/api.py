@@ -8,6 +8,10 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from gateway.tables.opening.containers import packing_of, unpacked
+from gateway.tables.opening.encodings import warn_about_guess
+from gateway.tables.option_checks import checked
+from gateway.tables.options import TableOptions
 from topologies.calibration.comparison import (
     block_ratios,
     drifts,
@@ -25,10 +29,6 @@ from topologies.calibration.uplinks import is_json, json_rows
 from topologies.formats import seconds
 from topologies.reporting.charts.images import format_of
 from topologies.rules.studies import CENSORED_GAPS, FEW_GAPS, LINK_DRIFT
-from underlay.data.tables.opening.containers import packing_of, unpacked
-from underlay.data.tables.opening.encodings import warn_about_guess
-from underlay.data.tables.option_checks import checked
-from underlay.data.tables.options import TableOptions
 from underlay.diagnostics import Diagnostic, report, visible
 from underlay.errors import InputError
 from underlay.support.text import encoding_of

@@ -10,15 +10,15 @@ from typing import NamedTuple, TypeVar
 import numpy as np
 from msgspec.structs import replace
 
+from gateway.tables.detecting.named_header import Header, find_header
+from gateway.tables.parsing.cells import name_of
+from gateway.tables.parsing.rows import cells_of
+from gateway.tables.parsing.times import PER_SECOND, detect_format, time_parser
 from topologies.calibration.clock_times import is_clock_time, since_midnight_s, with_days
 from topologies.calibration.counters import Entry, period_of, unwrapped
 from topologies.calibration.frames import log_of
 from topologies.calibration.log import Log
 from topologies.rules.studies import IRREGULAR_LOG
-from underlay.data.tables.detecting.named_header import Header, find_header
-from underlay.data.tables.parsing.cells import name_of
-from underlay.data.tables.parsing.rows import cells_of
-from underlay.data.tables.parsing.times import PER_SECOND, detect_format, time_parser
 from underlay.errors import InputError, suggestion, unknown
 
 T = TypeVar("T")

@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from types import ModuleType
 
 import gateway.rules
-import underlay.data.rules
+import gateway.tables.rules
 from topologies.rules import capacity, reports, runs, sites, specs, studies, workloads
 from underlay.diagnostics import Rule
 from underlay.errors import InputError, suggestion
@@ -28,7 +28,7 @@ BY_TOPIC = {
     "Runs": _rules_in(runs),
     "Comparisons and reports": _rules_in(reports),
     "Studies and replays": _rules_in(studies),
-    "Data files": _rules_in(underlay.data.rules),
+    "Data files": _rules_in(gateway.tables.rules),
     "Jobs and the gateway": _rules_in(gateway.rules),
 }
 _RETIRED = (

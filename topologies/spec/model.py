@@ -16,6 +16,8 @@ from edge.observation import PAYLOAD_BYTES_MAX
 from edge.sensors.datasets import KINDS, SENSOR_UNITS, Pictures
 from edge.sensors.invented import Curve, Quantity
 from gateway.delivery.routing.config import Routing
+from gateway.meaning import unit_name
+from gateway.tables.options import TableOptions
 from topologies.rules import check_codes
 from topologies.spec.architectures.program import PROGRAM
 from topologies.spec.named_shapes import NetworkFile, Plain
@@ -46,8 +48,6 @@ from topologies.spec.tables.viewers import ViewerSettings
 from topologies.spec.values import Factor as Factor
 from topologies.spec.values import Globs as Globs
 from topologies.spec.values import Kbps, PositiveSeconds, Ratio, Seconds, Table
-from underlay.data.meaning import unit_name
-from underlay.data.tables.options import TableOptions
 from underlay.errors import InputError
 from underlay.power.sleep import Sleep
 from underlay.radio.access_rules import Region

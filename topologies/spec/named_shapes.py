@@ -10,6 +10,7 @@ from pathlib import Path
 
 import msgspec
 
+from gateway.tables.options import TableOptions
 from topologies.rules.specs import GUESSED_HUB
 from topologies.spec.files.conversion import Part, to_layout
 from topologies.spec.files.names import device_names, one_line
@@ -32,7 +33,6 @@ from topologies.spec.shape_base import (
 )
 from topologies.spec.tables.motion import Duplicates
 from topologies.spec.values import Globs
-from underlay.data.tables.options import TableOptions
 from underlay.errors import InputError, unknown
 
 

@@ -9,10 +9,10 @@ from pathlib import Path
 from typing import NamedTuple
 from zipfile import BadZipFile, ZipFile, is_zipfile
 
-from underlay.data.tables.opening.containers import packing_of, unpacked
-from underlay.data.tables.opening.encodings import warn_about_guess
-from underlay.data.tables.option_checks import checked
-from underlay.data.tables.options import TableOptions
+from gateway.tables.opening.containers import packing_of, unpacked
+from gateway.tables.opening.encodings import warn_about_guess
+from gateway.tables.option_checks import checked
+from gateway.tables.options import TableOptions
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
 from underlay.support.text import decode, encoding_of

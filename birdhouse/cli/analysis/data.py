@@ -13,7 +13,7 @@ import typer
 from birdhouse.cli.diagnostics import with_diagnostics
 from birdhouse.cli.group import Commands
 from birdhouse.cli.options import JsonOption, log
-from underlay.data.tables.options import TableOptions
+from gateway.tables.options import TableOptions
 
 app = typer.Typer(
     name="data",

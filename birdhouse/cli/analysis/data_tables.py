@@ -18,22 +18,22 @@ from gateway.mapreduce.compute.files import records_of_file
 from gateway.mapreduce.duplicates.planning import mark_copies, mark_repeats
 from gateway.mapreduce.inputs.splits import ExpectedInput, FileSplit, Selection, plan_inputs
 from gateway.mapreduce.output.copies import dropped_copies
-from underlay.data.tables.causes import once_per_cause
-from underlay.data.tables.checking.doubtful_codes import about_codes
-from underlay.data.tables.checking.file_devices import about_file_devices
-from underlay.data.tables.columns.views import Wanted, as_rows
-from underlay.data.tables.detecting.headers import header_line_of
-from underlay.data.tables.detecting.untimed import about_unread_times
-from underlay.data.tables.layout import Layout
-from underlay.data.tables.opening.blocks import rough_line_count
-from underlay.data.tables.opening.sheet_paths import with_sheet_name
-from underlay.data.tables.options import TableOptions, flags_of, states_no_times
-from underlay.data.tables.parsing.times import FORMATS
-from underlay.data.tables.parsing.undated import with_year_note
-from underlay.data.tables.schema import Schema
-from underlay.data.tables.schema_saving import common_schema, save, schemas_of
-from underlay.data.tables.series import summary
-from underlay.data.tables.survey import DISTINCT_MAX, EventField, Read, Series, Survey, describe
+from gateway.tables.causes import once_per_cause
+from gateway.tables.checking.doubtful_codes import about_codes
+from gateway.tables.checking.file_devices import about_file_devices
+from gateway.tables.columns.views import Wanted, as_rows
+from gateway.tables.detecting.headers import header_line_of
+from gateway.tables.detecting.untimed import about_unread_times
+from gateway.tables.layout import Layout
+from gateway.tables.opening.blocks import rough_line_count
+from gateway.tables.opening.sheet_paths import with_sheet_name
+from gateway.tables.options import TableOptions, flags_of, states_no_times
+from gateway.tables.parsing.times import FORMATS
+from gateway.tables.parsing.undated import with_year_note
+from gateway.tables.schema import Schema
+from gateway.tables.schema_saving import common_schema, save, schemas_of
+from gateway.tables.series import summary
+from gateway.tables.survey import DISTINCT_MAX, EventField, Read, Series, Survey, describe
 from underlay.diagnostics import Diagnostic, report, visible
 from underlay.errors import InputError
 from underlay.support.stages import announce, listener

@@ -26,7 +26,7 @@ from birdhouse.cli.tokens import (
     TokenOption,
     api_client,
 )
-from underlay.data.tables.options import TableOptions, flags_of
+from gateway.tables.options import TableOptions, flags_of
 from underlay.diagnostics import report
 from underlay.security.credentials import Role
 
@@ -172,7 +172,7 @@ def run(
         from gateway.mapreduce.api import job_outputs, job_runs
         from gateway.mapreduce.data.bad_rows_limit import BAD_ROWS_PARAMETER
         from gateway.mapreduce.loading.job_input import expected_input
-        from underlay.data.tables.opening.locations import input_files
+        from gateway.tables.opening.locations import input_files
 
     job_outputs.check_output(out, form.value, [Path(job)])  # before the job's code runs
     job_plots.check_plot(plot, plot_column, plot_unit)
@@ -277,7 +277,7 @@ def sql(
         from birdhouse.job_progress import showing_stages
         from gateway.mapreduce.api import job_outputs, job_sql
         from gateway.mapreduce.data.bad_rows_limit import BAD_ROWS_PARAMETER
-        from underlay.data.tables.opening.locations import input_files
+        from gateway.tables.opening.locations import input_files
 
     names = inputs or []
     with ExitStack() as exports:

@@ -19,7 +19,7 @@ from birdhouse.cli.group import Commands
 from birdhouse.cli.options import BadRowsOption, JsonOption
 from birdhouse.cli.startup import loading
 from birdhouse.cli.tokens import AtOption, CaOption, DirOption, TokenFileOption, TokenOption, api_client
-from underlay.data.tables.options import TableOptions
+from gateway.tables.options import TableOptions
 from underlay.diagnostics import Diagnostic
 from underlay.wording import abridged_list, counted
 

@@ -62,7 +62,7 @@ def send(
         from gateway.sending.pictures import FolderSender
         from gateway.sending.readings import ReadingQueue, send_readings
         from gateway.sending.uplink import Tally, Uplink
-        from underlay.data.times import zone_of
+        from gateway.times import zone_of
         from underlay.security.credentials import Role
 
     has_readings = str(folder) == "-"

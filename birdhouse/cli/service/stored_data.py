@@ -144,7 +144,7 @@ def export(
     with loading():
         from birdhouse.job_progress import showing_stages
         from gateway.service.admin.photograph_export import export_photographs
-        from underlay.data.times import parse_bound
+        from gateway.times import parse_bound
 
     since_s, until_s = _time_range(since, until, parse_bound)
     client = gateway.client(read_only=True)

@@ -1,6 +1,6 @@
 """Reads and checks an import's files as the input of a job, so that both accept the same tables.
 
-A `Layout` says what the columns of a file mean (`underlay.data.tables.layout`). `Remembered` says how an
+A `Layout` says what the columns of a file mean (`gateway.tables.layout`). `Remembered` says how an
 earlier import has read similar files (`sources`).
 """
 
@@ -38,25 +38,25 @@ from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, Job, JobSource, 
 from gateway.mapreduce.model.query import Observations
 from gateway.mapreduce.output.diagnosis import diagnose
 from gateway.mapreduce.output.results import Result
+from gateway.meaning import QUANTITIES, is_one_of
 from gateway.storage.import_records.catalogue import ImportEntry
-from underlay.data.meaning import QUANTITIES, is_one_of
-from underlay.data.rules import COLUMN_GUESSED, DATED_DEVICES, DUPLICATES, NON_NUMERIC, YEAR_GUESSED
-from underlay.data.tables.ambiguity import Ambiguous, Choice
-from underlay.data.tables.checking.code_verdicts import with_codes
-from underlay.data.tables.checking.series_rules import as_device
-from underlay.data.tables.columns.devices import may_be_shared
-from underlay.data.tables.columns.views import as_rows
-from underlay.data.tables.copies import EACH_FILE
-from underlay.data.tables.layout import Layout
-from underlay.data.tables.opening.empty_files import without_empty
-from underlay.data.tables.opening.locations import InputName, input_files
-from underlay.data.tables.opening.sheet_paths import sheet_of, workbook_of
-from underlay.data.tables.options import MissedKeys, TableOptions
-from underlay.data.tables.schema import embedded
-from underlay.data.tables.schema_saving import schemas_of
-from underlay.data.tables.sheet_selection import sheets_of
-from underlay.data.tables.survey import about_duplicates
-from underlay.data.tables.uncatalogued_names import may_be_renamed
+from gateway.tables.ambiguity import Ambiguous, Choice
+from gateway.tables.checking.code_verdicts import with_codes
+from gateway.tables.checking.series_rules import as_device
+from gateway.tables.columns.devices import may_be_shared
+from gateway.tables.columns.views import as_rows
+from gateway.tables.copies import EACH_FILE
+from gateway.tables.layout import Layout
+from gateway.tables.opening.empty_files import without_empty
+from gateway.tables.opening.locations import InputName, input_files
+from gateway.tables.opening.sheet_paths import sheet_of, workbook_of
+from gateway.tables.options import MissedKeys, TableOptions
+from gateway.tables.rules import COLUMN_GUESSED, DATED_DEVICES, DUPLICATES, NON_NUMERIC, YEAR_GUESSED
+from gateway.tables.schema import embedded
+from gateway.tables.schema_saving import schemas_of
+from gateway.tables.sheet_selection import sheets_of
+from gateway.tables.survey import about_duplicates
+from gateway.tables.uncatalogued_names import may_be_renamed
 from underlay.diagnostics import Diagnostic
 from underlay.wording import abridged_list
 

@@ -1,7 +1,7 @@
 """Fetches what an import needs of a chunk's cells, and finds the rows that only the row reader can judge.
 
 A *chunk* is a batch of a table's rows in DuckDB (`gateway.mapreduce.columnar.chunks`). The *row reader*
-(`underlay.data.tables.parsing.rows`) is slower, and defines what a row means. `at` is the index of a column.
+(`gateway.tables.parsing.rows`) is slower, and defines what a row means. `at` is the index of a column.
 A layout has a negative index for a column that the table lacks.
 """
 
@@ -22,9 +22,9 @@ from gateway.mapreduce.columnar.readings import in_second_pass, missing_numbers
 from gateway.mapreduce.columnar.times import ask_times
 from gateway.observations.validation import EVENT_S_MAX, SEQUENCE_MAX, UNNUMBERED
 from gateway.storage.series.block import Integers
-from underlay.data.tables.layout import Field, Layout
-from underlay.data.tables.parsing.cells import value_parser
-from underlay.data.tables.parsing.error_codes import possible_codes
+from gateway.tables.layout import Field, Layout
+from gateway.tables.parsing.cells import value_parser
+from gateway.tables.parsing.error_codes import possible_codes
 
 _CELL_LETTERS_MAX = 1000
 """With longer cells, a remainder might exceed the size of a payload."""

@@ -17,7 +17,7 @@ from gateway.observations.formats.decoder import JSON
 from gateway.storage.deletion import messages as deletion
 from gateway.storage.import_records.catalogue import ROUTE
 from gateway.storage.import_records.conflicts import Conflict, Conflicts
-from underlay.data.tables.ambiguity import Ambiguous, Choice
+from gateway.tables.ambiguity import Ambiguous, Choice
 from underlay.wording import counted
 
 _SHOWN_CHARACTERS_MAX = 120

@@ -24,7 +24,7 @@ from gateway.observations.validation import UNNUMBERED
 from gateway.storage.deletion.digests import loose_digests
 from gateway.storage.deletion.messages import PreviewPart
 from gateway.storage.import_records.catalogue import ImportEntry
-from underlay.data.tables.checking.dated_gaps import GAP_DELAY_S, Run, gaps_between, joined
+from gateway.tables.checking.dated_gaps import GAP_DELAY_S, Run, gaps_between, joined
 
 _LAST_S = attrgetter("last_s")
 

@@ -9,11 +9,11 @@ from msgspec.structs import replace
 
 from gateway.mapreduce.duplicates.planning import mark_copies, mark_repeats
 from gateway.mapreduce.inputs.splits import AmbiguousFile, BadFile, FileSplit, InputPlan
-from underlay.data.tables.ambiguity import Choice
-from underlay.data.tables.columns.headings import by_spelling
-from underlay.data.tables.detecting.headers import first_rows
-from underlay.data.tables.device_patterns import stem_of
-from underlay.data.tables.options import TableOptions
+from gateway.tables.ambiguity import Choice
+from gateway.tables.columns.headings import by_spelling
+from gateway.tables.detecting.headers import first_rows
+from gateway.tables.device_patterns import stem_of
+from gateway.tables.options import TableOptions
 
 _ONE_LOG = Choice("they are from one log: equal rows count once", switches=("keep_conflicts",))
 

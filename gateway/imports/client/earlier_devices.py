@@ -22,16 +22,16 @@ from gateway.imports.client.samples import StoredPages
 from gateway.imports.client.sources import Remembered, file_in, headings_of, newest_first
 from gateway.observations.formats.reading import device_name
 from gateway.storage.import_records.catalogue import ImportEntry
-from underlay.data.tables.checking.dated_files import (
+from gateway.tables.checking.dated_files import (
     fits_times,
     has_date,
     is_named_after_file,
     shared_name,
     undated,
 )
-from underlay.data.tables.checking.time_spans import span_of
-from underlay.data.tables.layout import Layout
-from underlay.data.tables.opening.sheet_paths import workbook_of
+from gateway.tables.checking.time_spans import span_of
+from gateway.tables.layout import Layout
+from gateway.tables.opening.sheet_paths import workbook_of
 
 _Devices = dict[str, list[Remembered]]
 """Names that files were given, each with its imports, newest first."""

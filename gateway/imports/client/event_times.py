@@ -11,12 +11,12 @@ from typing import Any
 
 from gateway.mapreduce.compute.files import blocks_of
 from gateway.mapreduce.inputs.splits import FileSplit
-from gateway.mapreduce.sql.time_columns import CLOCK, DATE_FORMATS, DAY_LETTERS, time_layout
-from underlay.data.tables.layout import Layout
-from underlay.data.tables.options import TableOptions
-from underlay.data.tables.parsing.cells import MISSING_WORDS
-from underlay.data.tables.parsing.rows import Reading, readings
-from underlay.data.tables.parsing.times import RepeatedTime, is_date, table_zone, time_parser
+from gateway.tables.columns.further_times import CLOCK, DATE_FORMATS, DAY_LETTERS, time_layout
+from gateway.tables.layout import Layout
+from gateway.tables.options import TableOptions
+from gateway.tables.parsing.cells import MISSING_WORDS
+from gateway.tables.parsing.rows import Reading, readings
+from gateway.tables.parsing.times import RepeatedTime, is_date, table_zone, time_parser
 from underlay.errors import InputError
 
 ToIso = Callable[[Any, float], str | None]

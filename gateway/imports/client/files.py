@@ -31,12 +31,12 @@ from gateway.mapreduce.data.bad_rows_limit import BadRowsLimit
 from gateway.storage.deletion.messages import DIGEST_BYTES
 from gateway.storage.import_records.catalogue import ImportDescription, ImportedSource, ImportEntry
 from gateway.storage.import_records.tables import REMAINDER_KIND
-from underlay.data.tables.checking.series_tags import read_unused_tags
-from underlay.data.tables.checking.units import units_as_read
-from underlay.data.tables.layout import Layout
-from underlay.data.tables.opening.locations import InputName
-from underlay.data.tables.options import TableOptions
-from underlay.data.tables.series import summary
+from gateway.tables.checking.series_tags import read_unused_tags
+from gateway.tables.checking.units import units_as_read
+from gateway.tables.layout import Layout
+from gateway.tables.opening.locations import InputName
+from gateway.tables.options import TableOptions
+from gateway.tables.series import summary
 from underlay.diagnostics import Diagnostic, report
 from underlay.errors import InputError
 from underlay.wording import counted

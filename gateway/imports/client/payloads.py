@@ -25,12 +25,12 @@ from gateway.imports.client.placeholders import PLACEHOLDERS, CopiedField, is_co
 from gateway.imports.client.remainders import Remainders
 from gateway.mapreduce.columnar.batch import Mask, Values
 from gateway.mapreduce.data.records import Record
+from gateway.meaning import convert
 from gateway.storage.series.block import Coded, Floats, Integers
 from gateway.storage.series.shapes import Shape
-from underlay.data.meaning import convert
-from underlay.data.tables.layout import Field, Layout
-from underlay.data.tables.parsing.cells import value_parser
-from underlay.data.tables.parsing.rows import checked_name, units_of
+from gateway.tables.layout import Field, Layout
+from gateway.tables.parsing.cells import value_parser
+from gateway.tables.parsing.rows import checked_name, units_of
 
 Encode = Callable[[str, dict[str, Any]], tuple[Observation, str]]
 """Takes a row's kind and fields, and returns a reading of any device and its unit. Raises ValueError."""

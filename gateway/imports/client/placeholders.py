@@ -15,11 +15,11 @@ import msgspec
 import numpy as np
 
 from gateway.mapreduce.columnar.batch import Mask, Texts, is_held_number
+from gateway.meaning import looks_like_a_time
 from gateway.observations.formats.values import unit_field
 from gateway.storage.series.block import Integers
 from gateway.storage.series.shapes import Shape
-from underlay.data.meaning import looks_like_a_time
-from underlay.data.tables.layout import Field
+from gateway.tables.layout import Field
 
 PLACEHOLDERS = ("placeholder", 987_654_323, 1_987_654_323)
 # The first three are indices into `PLACEHOLDERS`. A `_KEPT` cell gets no placeholder.

@@ -18,19 +18,19 @@ from msgspec.structs import replace
 
 from edge.observation import Observation, ObservationId
 from gateway.mapreduce.data.records import Record
-from gateway.mapreduce.sql.time_columns import CLOCK, DATE_FORMATS, time_layout
+from gateway.meaning import unit_name
 from gateway.observations.formats.reading import device_name, kind_name
 from gateway.observations.formats.values import in_base_unit, unit_of
 from gateway.observations.readings import Notes, event_payload, with_notes
 from gateway.observations.validation import UNNUMBERED
 from gateway.storage.import_records.readings import storage_problem
 from gateway.storage.import_records.tables import READINGS, REMAINDER_KIND, ImportedTable, Spelling, checksum
-from underlay.data.meaning import unit_name
-from underlay.data.tables.layout import Field, Layout
-from underlay.data.tables.opening.containers import parquet_types
-from underlay.data.tables.options import TableOptions
-from underlay.data.tables.parsing.cells import value_parser
-from underlay.data.tables.parsing.recording_times import is_offset, pattern_and_day
+from gateway.tables.columns.further_times import CLOCK, DATE_FORMATS, time_layout
+from gateway.tables.layout import Field, Layout
+from gateway.tables.opening.containers import parquet_types
+from gateway.tables.options import TableOptions
+from gateway.tables.parsing.cells import value_parser
+from gateway.tables.parsing.recording_times import is_offset, pattern_and_day
 
 
 @dataclass(slots=True)

@@ -32,20 +32,20 @@ from gateway.imports.client.sources import Remembered, catalogue_name, headings_
 from gateway.observations.formats.reading import device_name
 from gateway.storage.identity import flattened
 from gateway.storage.import_records.catalogue import ImportEntry
-from underlay.data.tables.ambiguity import Ambiguous, Choice
-from underlay.data.tables.copies import EACH_FILE
-from underlay.data.tables.detecting.mixed_zones import has_partial_zone
-from underlay.data.tables.layout import Layout
-from underlay.data.tables.opening.blocks import BLOCK_BYTES, blocks
-from underlay.data.tables.opening.containers import packing_of, unpacked
-from underlay.data.tables.opening.lines import whole_lines
-from underlay.data.tables.options import TableOptions, flags_of
-from underlay.data.tables.parsing.cells import name_of
-from underlay.data.tables.parsing.named_zones import named_zone
-from underlay.data.tables.parsing.recording_times import FROM_NAME, pattern_and_day
-from underlay.data.tables.parsing.rows import Reading
-from underlay.data.tables.parsing.times import table_zone
-from underlay.data.tables.schema import Role
+from gateway.tables.ambiguity import Ambiguous, Choice
+from gateway.tables.copies import EACH_FILE
+from gateway.tables.detecting.mixed_zones import has_partial_zone
+from gateway.tables.layout import Layout
+from gateway.tables.opening.blocks import BLOCK_BYTES, blocks
+from gateway.tables.opening.containers import packing_of, unpacked
+from gateway.tables.opening.lines import whole_lines
+from gateway.tables.options import TableOptions, flags_of
+from gateway.tables.parsing.cells import name_of
+from gateway.tables.parsing.named_zones import named_zone
+from gateway.tables.parsing.recording_times import FROM_NAME, pattern_and_day
+from gateway.tables.parsing.rows import Reading
+from gateway.tables.parsing.times import table_zone
+from gateway.tables.schema import Role
 from underlay.errors import InputError
 from underlay.support.text import is_guess
 from underlay.wording import abridged_list

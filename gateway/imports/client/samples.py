@@ -17,11 +17,11 @@ from gateway.imports.client.units import with_unit
 from gateway.observations.formats.reading import device_name, kind_name
 from gateway.observations.validation import EVENT_S_MAX
 from gateway.storage.identity import flattened
-from underlay.data.tables.columns.views import as_rows
-from underlay.data.tables.layout import Layout
-from underlay.data.tables.opening.blocks import Block
-from underlay.data.tables.parsing.rows import Reading, readings
-from underlay.data.tables.survey import sample_blocks
+from gateway.tables.columns.views import as_rows
+from gateway.tables.layout import Layout
+from gateway.tables.opening.blocks import Block
+from gateway.tables.parsing.rows import Reading, readings
+from gateway.tables.survey import sample_blocks
 
 SERIES_MAX = 8
 Series = tuple[str, str]

@@ -20,27 +20,27 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from gateway.imports.client.samples import StoredPages
+from gateway.meaning import base_unit, key_of, plain_names
 from gateway.observations.formats.reading import device_name, kind_name
 from gateway.storage.import_records.catalogue import ImportedSource, ImportEntry
 from gateway.storage.import_records.tables import REMAINDER_KIND
-from underlay.data.meaning import base_unit, key_of, plain_names
-from underlay.data.tables.ambiguity import Ambiguous, Choice
-from underlay.data.tables.checking.series_tags import read_unused_tags, tag_conflict_error
-from underlay.data.tables.checking.units import units_in
-from underlay.data.tables.columns.event_logs import EVENT_KIND
-from underlay.data.tables.columns.spellings import spelling_key
-from underlay.data.tables.copies import EACH_FILE
-from underlay.data.tables.detecting.headers import first_rows
-from underlay.data.tables.detecting.notations import has_local_times
-from underlay.data.tables.detecting.partial_schemas import fits
-from underlay.data.tables.detecting.styles import grouped
-from underlay.data.tables.device_patterns import SUFFIXES, is_pattern, matched_device
-from underlay.data.tables.layout import Field, Layout
-from underlay.data.tables.opening.sheet_paths import with_sheet_name
-from underlay.data.tables.options import TableOptions
-from underlay.data.tables.parsing.cells import name_of
-from underlay.data.tables.schema import Schema, read_schema, stated
-from underlay.data.tables.schema_saving import for_later_files
+from gateway.tables.ambiguity import Ambiguous, Choice
+from gateway.tables.checking.series_tags import read_unused_tags, tag_conflict_error
+from gateway.tables.checking.units import units_in
+from gateway.tables.columns.event_logs import EVENT_KIND
+from gateway.tables.columns.spellings import spelling_key
+from gateway.tables.copies import EACH_FILE
+from gateway.tables.detecting.headers import first_rows
+from gateway.tables.detecting.notations import has_local_times
+from gateway.tables.detecting.partial_schemas import fits
+from gateway.tables.detecting.styles import grouped
+from gateway.tables.device_patterns import SUFFIXES, is_pattern, matched_device
+from gateway.tables.layout import Field, Layout
+from gateway.tables.opening.sheet_paths import with_sheet_name
+from gateway.tables.options import TableOptions
+from gateway.tables.parsing.cells import name_of
+from gateway.tables.schema import Schema, read_schema, stated
+from gateway.tables.schema_saving import for_later_files
 from underlay.errors import InputError
 from underlay.support.text import is_guess
 

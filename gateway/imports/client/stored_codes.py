@@ -14,14 +14,14 @@ from msgspec.structs import replace
 
 from gateway.imports.client.samples import Series, StoredPages, by_series, has_value
 from gateway.imports.client.sources import headings_of
+from gateway.meaning import convert, unit_name
 from gateway.observations.formats.values import unit_field
 from gateway.storage.import_records.tables import REMAINDER_KIND, ImportedTable
-from underlay.data.meaning import convert, unit_name
-from underlay.data.tables.checking.code_search import suspect_rows
-from underlay.data.tables.layout import Code, Field, Layout
-from underlay.data.tables.opening.blocks import Block, blocks
-from underlay.data.tables.parsing.error_codes import CODES, codes_of, has_codes_by_kind
-from underlay.data.tables.parsing.rows import Reading
+from gateway.tables.checking.code_search import suspect_rows
+from gateway.tables.layout import Code, Field, Layout
+from gateway.tables.opening.blocks import Block, blocks
+from gateway.tables.parsing.error_codes import CODES, codes_of, has_codes_by_kind
+from gateway.tables.parsing.rows import Reading
 
 _Spans = dict[str, list[tuple[float, float]]]
 """Inclusive spans of time by stored device."""

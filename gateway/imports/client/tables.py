@@ -29,21 +29,21 @@ from gateway.mapreduce.data.bad_rows_limit import BadRowsLimit
 from gateway.mapreduce.data.records import Record, Row
 from gateway.mapreduce.inputs.intervals import ends_intervals, marked_series
 from gateway.mapreduce.inputs.splits import FileSplit, Selection
+from gateway.meaning import names_a_source
 from gateway.observations.formats.reading import device_name, kind_name
 from gateway.observations.formats.values import unit_of
 from gateway.observations.readings import GAP_PAYLOAD, Notes, decode_reading, event_payload, with_notes
 from gateway.observations.validation import UNNUMBERED
 from gateway.storage.import_records.readings import storage_problem
 from gateway.storage.import_records.tables import ImportedTable, merged
-from underlay.data.database import connect
-from underlay.data.meaning import names_a_source
-from underlay.data.tables.checking.implied_intervals import implied_interval_s
-from underlay.data.tables.columns.event_logs import names_a_detector
-from underlay.data.tables.layout import Layout
-from underlay.data.tables.parsing.cells import EMPTY_CELLS, GAP_FIELD
-from underlay.data.tables.parsing.missing_times import NO_TIME
-from underlay.data.tables.parsing.rows import readings
-from underlay.data.tables.schema import stated
+from gateway.tables.checking.implied_intervals import implied_interval_s
+from gateway.tables.columns.event_logs import names_a_detector
+from gateway.tables.database import connect
+from gateway.tables.layout import Layout
+from gateway.tables.parsing.cells import EMPTY_CELLS, GAP_FIELD
+from gateway.tables.parsing.missing_times import NO_TIME
+from gateway.tables.parsing.rows import readings
+from gateway.tables.schema import stated
 from underlay.errors import InputError
 from underlay.wording import counted
 

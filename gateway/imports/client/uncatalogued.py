@@ -16,15 +16,15 @@ from gateway.api_client import ApiClient
 from gateway.imports.client.samples import SERIES_MAX, Series, StoredPages, has_value, sample_of, stored_at
 from gateway.observations.formats.reading import kind_name
 from gateway.observations.formats.values import unit_of
-from underlay.data.tables.ambiguity import Ambiguous, Choice
-from underlay.data.tables.checking.series_rules import as_device
-from underlay.data.tables.columns.headings import heading_of
-from underlay.data.tables.layout import Layout
-from underlay.data.tables.options import MissedKeys, TableOptions
-from underlay.data.tables.parsing.named_zones import named_zone
-from underlay.data.tables.parsing.rows import Reading
-from underlay.data.tables.series import in_one_unit
-from underlay.data.tables.uncatalogued_names import Naming, has_label, possible_namings
+from gateway.tables.ambiguity import Ambiguous, Choice
+from gateway.tables.checking.series_rules import as_device
+from gateway.tables.columns.headings import heading_of
+from gateway.tables.layout import Layout
+from gateway.tables.options import MissedKeys, TableOptions
+from gateway.tables.parsing.named_zones import named_zone
+from gateway.tables.parsing.rows import Reading
+from gateway.tables.series import in_one_unit
+from gateway.tables.uncatalogued_names import Naming, has_label, possible_namings
 from underlay.errors import InputError
 
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from gateway.mapreduce.inputs.splits import BadFile, FileSplit
-from underlay.data.tables.columns.headings import kind_and_unit
-from underlay.data.tables.layout import Layout
-from underlay.data.tables.options import TableOptions
+from gateway.tables.columns.headings import kind_and_unit
+from gateway.tables.layout import Layout
+from gateway.tables.options import TableOptions
 
 
 def check_losses(tables: Iterable[FileSplit], options: TableOptions) -> None:

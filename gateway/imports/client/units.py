@@ -8,10 +8,10 @@ import msgspec
 
 from gateway.api_client import ApiClient, ApiError
 from gateway.imports.client.results import ImportFailed
+from gateway.meaning import key_of, plain_names, unit_name
 from gateway.observations.formats.reading import CELSIUS_DIGITS, Reading, is_temperature
 from gateway.observations.formats.values import unit_field, unit_of
-from underlay.data.meaning import key_of, plain_names, unit_name
-from underlay.data.tables.layout import Layout
+from gateway.tables.layout import Layout
 from underlay.errors import InputError
 
 

@@ -38,9 +38,9 @@ from gateway.observations.validation import NAME
 from gateway.storage.import_records.tables import REMAINDER_KIND
 from gateway.storage.series.block import Coded, Integers
 from gateway.storage.series.shapes import Shape
-from underlay.data.database import has_duckdb
-from underlay.data.tables.layout import Layout
-from underlay.data.tables.parsing.rows import checked_name, device_of
+from gateway.tables.database import has_duckdb
+from gateway.tables.layout import Layout
+from gateway.tables.parsing.rows import checked_name, device_of
 
 FILE_BYTES_MIN = 16_000
 """The row reader is faster for a smaller file."""

@@ -13,7 +13,7 @@ from calendar import timegm
 from datetime import UTC, datetime
 from functools import lru_cache
 
-from underlay.data.times import zone_of
+from gateway.times import zone_of
 
 WEEK_S = 7 * 86_400
 _FIRST_MONDAY_S = 4 * 86_400

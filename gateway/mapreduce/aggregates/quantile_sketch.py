@@ -23,7 +23,7 @@ from numpy.typing import ArrayLike, NDArray
 
 from gateway.mapreduce.aggregates.aggregate import Aggregate, Number, Unsuitable, decode, encode, number
 from gateway.mapreduce.aggregates.quantile import PACKED, Quantile
-from underlay.data.tables.checking.profile import hashed
+from gateway.tables.checking.profile import hashed
 
 _FRACTION_BITS = 52
 _UNSORTED_MIN = 1024

@@ -27,8 +27,8 @@ from gateway.mapreduce.aggregates.exact import (
 )
 from gateway.mapreduce.aggregates.ordered import OrderedAggregate, Points, SortedPoints, are_sorted, double
 from gateway.mapreduce.aggregates.windows import UNITS_S
-from underlay.data.meaning import STATES
-from underlay.data.tables.checking.dated_gaps import GAP_DELAY_S
+from gateway.meaning import STATES
+from gateway.tables.checking.dated_gaps import GAP_DELAY_S
 from underlay.durations import duration_s
 
 NO_VALUE = -inf

@@ -14,7 +14,7 @@ from typing import Literal
 import msgspec
 
 from gateway.mapreduce.aggregates.local_time import bounds
-from underlay.data.times import zone_of
+from gateway.times import zone_of
 from underlay.durations import duration_s
 
 UNITS_S = {"ms": 0.001, "s": 1.0, "min": 60.0, "h": 3600.0, "d": 86_400.0, "w": 604_800.0}

@@ -10,8 +10,8 @@ from pathlib import Path
 from typing import Any
 from zoneinfo import ZoneInfo
 
-from underlay.data.tables.parsing.cells import name_of
-from underlay.data.times import zone_names
+from gateway.tables.parsing.cells import name_of
+from gateway.times import zone_names
 from underlay.errors import InputError
 
 Columns = Mapping[str, tuple[type, list[Any]]]

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from gateway.mapreduce.api.job_runs import Outcome
 from gateway.mapreduce.output.results import Result
-from underlay.data.database import has_duckdb
+from gateway.tables.database import has_duckdb
 from underlay.diagnostics import visible
 from underlay.errors import InputError
 from underlay.support.files import replacing, writing

@@ -41,11 +41,11 @@ from gateway.mapreduce.model.job import (
 from gateway.mapreduce.output.diagnosis import diagnose, empty_fields, explaining_no_output, layouts_as_read
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.unknown_names import Series
-from underlay.data.tables.job_names import kind_instead_of_default
-from underlay.data.tables.options import TableOptions
-from underlay.data.tables.parsing import times
-from underlay.data.tables.schema import embedded
-from underlay.data.tables.series import summary
+from gateway.tables.job_names import kind_instead_of_default
+from gateway.tables.options import TableOptions
+from gateway.tables.parsing import times
+from gateway.tables.schema import embedded
+from gateway.tables.series import summary
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
 from underlay.support.stages import announce

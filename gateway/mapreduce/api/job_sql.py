@@ -64,11 +64,11 @@ from gateway.mapreduce.sql.unit_check import may_convert, needed_conversions
 from gateway.mapreduce.sql.usage import QueryUsage, without_comments
 from gateway.storage.import_records.catalogue import fetch_catalogue, tables_of
 from gateway.storage.import_records.tables import ImportedTable
-from underlay.data.tables.columns.time_columns import NoTimeColumn
-from underlay.data.tables.opening.locations import InputName, input_files
-from underlay.data.tables.options import TableOptions
-from underlay.data.tables.schema import embedded
-from underlay.data.times import parse_bound, zone_of
+from gateway.tables.columns.time_columns import NoTimeColumn
+from gateway.tables.opening.locations import InputName, input_files
+from gateway.tables.options import TableOptions
+from gateway.tables.schema import embedded
+from gateway.times import parse_bound, zone_of
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
 from underlay.support.stages import announce

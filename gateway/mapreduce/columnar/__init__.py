@@ -1,6 +1,6 @@
 """Runs the tasks of built-in aggregates by column, with DuckDB and NumPy.
 
-This is a fast path. The row reader, `underlay.data.tables.parsing.rows`, defines what a row means, and gets
+This is a fast path. The row reader, `gateway.tables.parsing.rows`, defines what a row means, and gets
 every unusual row. Start with `scan` for files, or `stored` for the store. Both produce the columns of
 `batch`.
 

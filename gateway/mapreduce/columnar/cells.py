@@ -5,7 +5,7 @@ doubles, and cells that it would misread stay text. Columns are addressed by pos
 file becomes SQL.
 
 A *chunk* is a bounded number of rows in DuckDB (`chunks`). The *row reader*
-(`underlay.data.tables.parsing.rows`) is the slower path, which defines what a row means.
+(`gateway.tables.parsing.rows`) is the slower path, which defines what a row means.
 """
 
 from __future__ import annotations

@@ -4,7 +4,7 @@ DuckDB cannot read a range of bytes, does not number lines, and has its own rule
 So text is copied to a temporary file as *regular* CSV, which DuckDB and the row reader parse alike. Most
 blocks are regular already. The others are divided into cells by the row reader, and written again.
 
-The *row reader* (`underlay.data.tables.parsing.rows`) is the slower path, which defines what a row means. A
+The *row reader* (`gateway.tables.parsing.rows`) is the slower path, which defines what a row means. A
 *block* is the number of a line, and the text of some rows from that line on.
 """
 
@@ -24,11 +24,11 @@ import numpy as np
 
 from gateway.mapreduce.columnar.batch import Integers, Mask
 from gateway.mapreduce.inputs.splits import FileSplit, as_bad_file
-from underlay.data.tables.copies import WHOLE_ROW
-from underlay.data.tables.layout import Layout
-from underlay.data.tables.opening.blocks import BLOCK_BYTES, Block, blocks, count_lines, parquet_blocks
-from underlay.data.tables.opening.containers import ParquetRows, parquet_errors, parquet_rows
-from underlay.data.tables.parsing.rows import aligned_cells, fitted
+from gateway.tables.copies import WHOLE_ROW
+from gateway.tables.layout import Layout
+from gateway.tables.opening.blocks import BLOCK_BYTES, Block, blocks, count_lines, parquet_blocks
+from gateway.tables.opening.containers import ParquetRows, parquet_errors, parquet_rows
+from gateway.tables.parsing.rows import aligned_cells, fitted
 from underlay.kernel.temporary import temporary_folder
 
 _TEXT_BYTES_MAX = 1 << 22

@@ -18,7 +18,7 @@ from gateway.mapreduce.columnar.batch import NO_TEXT, Batch, Mask, Texts, Values
 from gateway.mapreduce.columnar.readings import VALUE as VALUE_NAME
 from gateway.mapreduce.model.grouping import Column, Field, Grouping
 from gateway.mapreduce.model.query import ATTRIBUTES, ONE, TIMED, VALUE, Getter, event, is_off, reading
-from underlay.data.tables.parsing.cells import GAP_FIELD, is_marker
+from gateway.tables.parsing.cells import GAP_FIELD, is_marker
 
 Cells = Texts | Values | NDArray[Any]
 

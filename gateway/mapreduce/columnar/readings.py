@@ -31,11 +31,11 @@ from gateway.mapreduce.columnar.cells import Cells, combinations, constant
 from gateway.mapreduce.columnar.chunks import Chunk, Stretch, copies_in, reading_errors
 from gateway.mapreduce.columnar.times import ask_times
 from gateway.mapreduce.inputs.splits import Selection, matcher
-from underlay.data.meaning import convert
-from underlay.data.tables.layout import Field, Layout
-from underlay.data.tables.parsing.cells import GAP_FIELD, is_marker, name_of, number_of, value_parser
-from underlay.data.tables.parsing.error_codes import codes_of, possible_codes
-from underlay.data.tables.parsing.rows import converted_places, sequence_of, units_of
+from gateway.meaning import convert
+from gateway.tables.layout import Field, Layout
+from gateway.tables.parsing.cells import GAP_FIELD, is_marker, name_of, number_of, value_parser
+from gateway.tables.parsing.error_codes import codes_of, possible_codes
+from gateway.tables.parsing.rows import converted_places, sequence_of, units_of
 
 VALUE = ""
 """Stands for `Record.value` among the names of fields."""

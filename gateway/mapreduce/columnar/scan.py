@@ -3,7 +3,7 @@
 The row reader defines what a table means. DuckDB takes the usual rows, and the row reader gets all others
 under their own line numbers. Together they give exactly the records and bad rows of `records_of_file`.
 
-The *row reader* (`underlay.data.tables.parsing.rows`) is the slower path, which defines what a row means. A
+The *row reader* (`gateway.tables.parsing.rows`) is the slower path, which defines what a row means. A
 row is *usual* if it is valid and a batch can hold its values (`readings`).
 """
 
@@ -25,9 +25,9 @@ from gateway.mapreduce.columnar.summary import Summarizer, Summary
 from gateway.mapreduce.data.records import Record, Row, UnnumberedRow
 from gateway.mapreduce.inputs.row_kinds import aliased
 from gateway.mapreduce.inputs.splits import FileSplit
-from underlay.data.tables.layout import Layout
-from underlay.data.tables.opening.blocks import Block
-from underlay.data.tables.parsing import rows
+from gateway.tables.layout import Layout
+from gateway.tables.opening.blocks import Block
+from gateway.tables.parsing import rows
 
 __all__ = ["Piece", "Wanted", "obstacle", "scan"]
 

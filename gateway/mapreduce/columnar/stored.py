@@ -33,11 +33,11 @@ from gateway.mapreduce.data.records import Record
 from gateway.mapreduce.data.sorted_runs import Pair
 from gateway.mapreduce.inputs.split_file import parts_in
 from gateway.mapreduce.inputs.stored.stored_view import Naming, StoredView
+from gateway.meaning import is_guess, unit_name
 from gateway.observations.readings import is_event
 from gateway.storage.series.block import Block, Coded
 from gateway.storage.series.shapes import Shape
 from gateway.storage.series.values import value_column
-from underlay.data.meaning import is_guess, unit_name
 
 _EXPANSION = 16
 """About how much more memory a payload takes when it is decoded."""

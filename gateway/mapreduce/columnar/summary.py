@@ -39,9 +39,9 @@ from gateway.mapreduce.columnar.readings import (
 from gateway.mapreduce.columnar.states import DIGIT_BITS
 from gateway.mapreduce.columnar.times import clock_of
 from gateway.mapreduce.inputs.splits import matcher
-from underlay.data.tables.layout import Field, Layout
-from underlay.data.tables.parsing.cells import BUOY_MARKER, MISSING_WORDS, value_parser
-from underlay.data.tables.parsing.error_codes import codes_of, has_codes_by_kind, possible_codes
+from gateway.tables.layout import Field, Layout
+from gateway.tables.parsing.cells import BUOY_MARKER, MISSING_WORDS, value_parser
+from gateway.tables.parsing.error_codes import codes_of, has_codes_by_kind, possible_codes
 
 DAY_S = 86_400
 DIGITS = {"digit0": 0, "digit1": -1, "digit2": -2, "digit3": -3}

@@ -17,9 +17,9 @@ import numpy as np
 
 from gateway.mapreduce.columnar.batch import WHOLE_LIMIT, Doubles, Mask, Texts
 from gateway.mapreduce.columnar.cells import INTEGERS, Cells, combinations, or_nan, text_of
-from underlay.data.tables.layout import Layout
-from underlay.data.tables.parsing.times import LAST_S, PER_SECOND, RepeatedTime
-from underlay.data.tables.parsing.zone_column import parser_of_times
+from gateway.tables.layout import Layout
+from gateway.tables.parsing.times import LAST_S, PER_SECOND, RepeatedTime
+from gateway.tables.parsing.zone_column import parser_of_times
 
 Parser = Callable[[str], tuple[float, float]]
 """Gives a cell's earlier and later moment. They differ if the clocks go back, and are NaN for a bad cell."""

@@ -20,9 +20,9 @@ from gateway.mapreduce.compute.profiling import RECORDS_MAX, Profiler, batch_of,
 from gateway.mapreduce.data.records import Record
 from gateway.mapreduce.inputs.splits import FileSplit
 from gateway.mapreduce.model.job import Job
-from underlay.data.tables.checking.profile import hashed
-from underlay.data.tables.parsing.cells import name_of
-from underlay.data.tables.parsing.rows import aligned_cells
+from gateway.tables.checking.profile import hashed
+from gateway.tables.parsing.cells import name_of
+from gateway.tables.parsing.rows import aligned_cells
 
 _BLOCK_BYTES = 1 << 16
 

@@ -20,12 +20,12 @@ from gateway.mapreduce.compute.input_size import is_large_enough
 from gateway.mapreduce.data.records import Record, UnnumberedRow
 from gateway.mapreduce.inputs.splits import FileSplit, InputPlan, Selection, as_one_split
 from gateway.mapreduce.model.job import Job
-from underlay.data.database import connect, has_duckdb
-from underlay.data.tables.checking.dated_files import loggers_of
-from underlay.data.tables.checking.dated_gaps import GAP_DELAY_S, Run, gaps_between
-from underlay.data.tables.columns import views
-from underlay.data.tables.opening.per_file import each_file
-from underlay.data.tables.parsing.cells import EMPTY_CELLS, GAP_FIELDS
+from gateway.tables.checking.dated_files import loggers_of
+from gateway.tables.checking.dated_gaps import GAP_DELAY_S, Run, gaps_between
+from gateway.tables.columns import views
+from gateway.tables.database import connect, has_duckdb
+from gateway.tables.opening.per_file import each_file
+from gateway.tables.parsing.cells import EMPTY_CELLS, GAP_FIELDS
 
 _FILES_PER_PASS = 64
 _CHUNK_BYTES = 32 << 20

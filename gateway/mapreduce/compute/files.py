@@ -18,8 +18,8 @@ from gateway.mapreduce.inputs.splits import ExpectedInput, FileSplit, Selection,
 from gateway.mapreduce.inputs.stored.lookups import Lookups
 from gateway.mapreduce.inputs.stored.row_fields import Columns
 from gateway.observations.readings import from_cell
-from underlay.data.tables.layout import Field, Layout
-from underlay.data.tables.opening.blocks import (
+from gateway.tables.layout import Field, Layout
+from gateway.tables.opening.blocks import (
     BLOCK_BYTES,
     Block,
     blocks,
@@ -27,8 +27,8 @@ from underlay.data.tables.opening.blocks import (
     counting_lines,
     text_blocks,
 )
-from underlay.data.tables.opening.lines import LONG_LINE, TOO_LONG
-from underlay.data.tables.parsing.rows import readings, sequence_of, units_of
+from gateway.tables.opening.lines import LONG_LINE, TOO_LONG
+from gateway.tables.parsing.rows import readings, sequence_of, units_of
 
 OnSkipped = Callable[[str, str], None]
 """Called with the location and the reason for each skipped row."""

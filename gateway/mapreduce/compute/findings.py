@@ -19,7 +19,7 @@ from numpy.typing import NDArray
 
 from gateway.mapreduce.columnar.summary import DAY_S
 from gateway.mapreduce.inputs.splits import FileSplit
-from underlay.data.tables.checking.profile import (
+from gateway.tables.checking.profile import (
     ROW,
     Coded,
     Hashes,

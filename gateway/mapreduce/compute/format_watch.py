@@ -30,11 +30,11 @@ from gateway.mapreduce.model.grouping import Grouping
 from gateway.mapreduce.model.interval_ends import follows_input, mixed_error
 from gateway.mapreduce.model.job import Job, JobSource
 from gateway.storage.import_records.tables import REMAINDER_KIND
-from underlay.data.rules import YEAR_GUESSED
-from underlay.data.tables.columns.event_logs import EVENT_KIND
-from underlay.data.tables.columns.views import Wanted
-from underlay.data.tables.layout import Layout
-from underlay.data.tables.opening.blocks import text_blocks
+from gateway.tables.columns.event_logs import EVENT_KIND
+from gateway.tables.columns.views import Wanted
+from gateway.tables.layout import Layout
+from gateway.tables.opening.blocks import text_blocks
+from gateway.tables.rules import YEAR_GUESSED
 
 _LEVEL_NAME = re.compile(rb"observation[ _]?level")
 _INTERVAL_NOTE = rules.INTERVALS_APPLIED(

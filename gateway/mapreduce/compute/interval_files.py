@@ -35,12 +35,12 @@ from gateway.mapreduce.model.interval_ends import (
     unstated_error,
 )
 from gateway.mapreduce.model.job import INTERVAL_PARAMETER, Job, JobSource
-from underlay.data.tables.ambiguity import Choice
-from underlay.data.tables.checking.implied_intervals import implied_interval_s
-from underlay.data.tables.columns.views import Wanted
-from underlay.data.tables.detecting.headers import first_rows
-from underlay.data.tables.parsing.rows import time_cell
-from underlay.data.tables.parsing.times import is_date
+from gateway.tables.ambiguity import Choice
+from gateway.tables.checking.implied_intervals import implied_interval_s
+from gateway.tables.columns.views import Wanted
+from gateway.tables.detecting.headers import first_rows
+from gateway.tables.parsing.rows import time_cell
+from gateway.tables.parsing.times import is_date
 
 _SHORTEST_DAY_S = 23 * 3600
 

@@ -30,9 +30,9 @@ from gateway.mapreduce.model.job import Job
 from gateway.mapreduce.model.operators import Collector
 from gateway.mapreduce.model.outputs import hash_of, outputs_of
 from gateway.mapreduce.model.query import ATTRIBUTES, VALUE
-from underlay.data.tables.checking.units import heading_unit, units_as_read
-from underlay.data.tables.columns.headings import heading_of
-from underlay.data.tables.layout import Layout
+from gateway.tables.checking.units import heading_unit, units_as_read
+from gateway.tables.columns.headings import heading_of
+from gateway.tables.layout import Layout
 
 KEYS_MAX = 20_000
 """The number of keys that a task may report, so that its report fits in a value of the store."""

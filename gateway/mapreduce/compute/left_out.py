@@ -26,7 +26,7 @@ from gateway.mapreduce.inputs.splits import BadFile
 from gateway.mapreduce.model.grouping import Grouping
 from gateway.mapreduce.model.job import Job
 from gateway.mapreduce.model.operators import UserCodeError
-from underlay.data.tables.parsing.missing_times import NO_TIME
+from gateway.tables.parsing.missing_times import NO_TIME
 
 _NO_INDEX = -1
 """The `BadRecord.index` of a row that is left out at once, without a second attempt."""

@@ -58,7 +58,7 @@ from gateway.mapreduce.model.operators import Collector
 from gateway.mapreduce.model.outputs import outputs_of
 from gateway.mapreduce.model.query import TIMED, VALUE, event, reading
 from gateway.storage.import_records.tables import REMAINDER_KIND, ImportedTable
-from underlay.data.database import connect, has_duckdb
+from gateway.tables.database import connect, has_duckdb
 from underlay.kernel.system import extra_memory
 
 NOTICE_BYTES_MIN = 1 << 19

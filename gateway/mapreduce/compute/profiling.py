@@ -5,7 +5,7 @@ A task cannot know which series overlap with another split. So it also writes ea
 has no single readings, so each of its groups is written as a `SPAN`.
 
 A *profile* has statistics for each series, which is one device and kind
-(`underlay.data.tables.checking.profile`). An *era* is a range of years (`findings.ERAS_S`).
+(`gateway.tables.checking.profile`). An *era* is a range of years (`findings.ERAS_S`).
 """
 
 from __future__ import annotations
@@ -31,8 +31,8 @@ from gateway.mapreduce.inputs.splits import FileSplit
 from gateway.mapreduce.model.grouping import Field, Grouping
 from gateway.mapreduce.model.job import Job
 from gateway.mapreduce.model.query import SEQUENCE, VALUE
-from underlay.data.tables.checking.profile import Coded, Hashes, Profile, hashed, text_hashes
-from underlay.data.tables.layout import Layout
+from gateway.tables.checking.profile import Coded, Hashes, Profile, hashed, text_hashes
+from gateway.tables.layout import Layout
 
 RECORDS_MAX = 4096
 """Records are profiled in batches of this size."""

@@ -12,8 +12,8 @@ from gateway.mapreduce.data.errors import JobFailed
 from gateway.mapreduce.data.records import AnyRecord, Record
 from gateway.mapreduce.inputs.payload_units import stated_unit
 from gateway.mapreduce.model.directions import names_radians
-from underlay.data.tables.checking.units import units_as_read
-from underlay.data.tables.layout import Layout
+from gateway.tables.checking.units import units_as_read
+from gateway.tables.layout import Layout
 
 
 def marked_readings(records: Iterable[AnyRecord]) -> Iterator[AnyRecord]:

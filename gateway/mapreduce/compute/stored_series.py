@@ -18,6 +18,7 @@ from typing import Any
 
 import numpy as np
 
+from gateway import meaning
 from gateway.mapreduce.aggregates import takes_numbers
 from gateway.mapreduce.columnar.batch import Batch
 from gateway.mapreduce.compute.profiling import RECORDS_MAX, series_of
@@ -26,13 +27,12 @@ from gateway.mapreduce.facts import FURTHER_SERIES, NO_VALUE
 from gateway.mapreduce.model.grouping import Field, Grouping
 from gateway.mapreduce.model.job import Job
 from gateway.mapreduce.model.query import ATTRIBUTES, FILTERED, VALUE
+from gateway.meaning import is_one_of, key_of, names_a_source
 from gateway.observations.formats.values import times_in
 from gateway.observations.readings import GAP_PAYLOAD, JPEG_START, is_event, json_value, value_candidates
 from gateway.observations.validation import UNNUMBERED_MIN
-from underlay.data import meaning
-from underlay.data.meaning import is_one_of, key_of, names_a_source
-from underlay.data.tables.checking.profile import Coded, Profile, outliers, sentinels_in
-from underlay.data.tables.checking.units import may_differ_in_unit
+from gateway.tables.checking.profile import Coded, Profile, outliers, sentinels_in
+from gateway.tables.checking.units import may_differ_in_unit
 from underlay.wording import abridged_list
 
 MIXES_UNITS = "mixes the units"

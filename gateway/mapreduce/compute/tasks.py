@@ -53,7 +53,7 @@ from gateway.mapreduce.model.directions import noting_directions
 from gateway.mapreduce.model.grouping import Grouping
 from gateway.mapreduce.model.job import Job, JobSource
 from gateway.mapreduce.model.operators import BadValue, UserCodeError
-from underlay.data.database import connect
+from gateway.tables.database import connect
 from underlay.kernel.system import limit_memory
 
 __all__ = [

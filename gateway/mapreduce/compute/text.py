@@ -1,4 +1,4 @@
-"""Reads the lines of a text file, which is unpacked and decoded like a table (`underlay.data.tables`)."""
+"""Reads the lines of a text file, which is unpacked and decoded like a table (`gateway.tables`)."""
 
 from __future__ import annotations
 
@@ -11,12 +11,12 @@ from typing import IO
 from gateway.mapreduce.data.counters import count
 from gateway.mapreduce.data.line import Line
 from gateway.mapreduce.inputs.splits import as_bad_file
-from underlay.data.tables.detecting.sniffing import blaming
-from underlay.data.tables.opening.blocks import BLOCK_BYTES
-from underlay.data.tables.opening.containers import packing_of, unpacked
-from underlay.data.tables.opening.lines import LONG_LINE, TOO_LONG, whole_lines
-from underlay.data.tables.option_checks import checked
-from underlay.data.tables.options import TableOptions
+from gateway.tables.detecting.sniffing import blaming
+from gateway.tables.opening.blocks import BLOCK_BYTES
+from gateway.tables.opening.containers import packing_of, unpacked
+from gateway.tables.opening.lines import LONG_LINE, TOO_LONG, whole_lines
+from gateway.tables.option_checks import checked
+from gateway.tables.options import TableOptions
 from underlay.support.text import encoding_of, is_wide
 
 _GARBLED = "lines that are not UTF-8"

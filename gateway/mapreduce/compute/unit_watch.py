@@ -52,9 +52,9 @@ from gateway.mapreduce.model.job import Job, JobSource, unit_rule
 from gateway.mapreduce.model.joining import NearestJoin
 from gateway.mapreduce.model.operators import Collector, Functions
 from gateway.mapreduce.model.query import ATTRIBUTES, TIMED, VALUE
-from underlay.data.meaning import names_a_unit
-from underlay.data.tables.checking.units import heading_unit, units_as_read
-from underlay.data.tables.layout import Layout
+from gateway.meaning import names_a_unit
+from gateway.tables.checking.units import heading_unit, units_as_read
+from gateway.tables.layout import Layout
 
 _REPORT_BYTES_MAX = 768 * 1024
 """The size limit for the names of kinds and units, so that the report fits in a value of the store."""

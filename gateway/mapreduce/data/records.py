@@ -10,8 +10,8 @@ import msgspec
 from edge.observation import Observation
 from gateway.mapreduce.data.counters import count
 from gateway.mapreduce.data.line import Line
+from gateway.meaning import is_guess
 from gateway.observations.readings import decode_reading, is_event, is_unclear
-from underlay.data.meaning import is_guess
 
 GUESSED = "values guessed from a field of another name (name it like the kind, or choose it in the job)"
 """The name of the counter for values whose field had to be guessed."""

@@ -16,10 +16,10 @@ from gateway.mapreduce.duplicates.comparison import Comparison, compare
 from gateway.mapreduce.duplicates.identity import LINE_BITS, Compared
 from gateway.mapreduce.duplicates.passes import Workspace
 from gateway.mapreduce.duplicates.repeats import downloads_within
-from underlay.data.tables.copies import Copies
-from underlay.data.tables.detecting.headers import first_rows
-from underlay.data.tables.parsing.repeated_hours import is_repeated_somewhere, may_be_local_time
-from underlay.data.tables.parsing.rows import time_cell
+from gateway.tables.copies import Copies
+from gateway.tables.detecting.headers import first_rows
+from gateway.tables.parsing.repeated_hours import is_repeated_somewhere, may_be_local_time
+from gateway.tables.parsing.rows import time_cell
 
 _ZONE_HINT = "\nThe times have no zone. If the clocks were put back, state it with --timezone AREA/CITY"
 

@@ -45,8 +45,8 @@ from gateway.mapreduce.duplicates.identity import (
 from gateway.mapreduce.duplicates.passes import Extent, Task, Workspace, run_pass
 from gateway.mapreduce.duplicates.runs import first_of_run, starts_run
 from gateway.mapreduce.duplicates.spans import Downloads, Overlap
-from underlay.data.tables.checking.profile import Hashes, hashed, text_hashes
-from underlay.data.tables.copies import WHOLE_ROW, Copies, pack_lines
+from gateway.tables.checking.profile import Hashes, hashed, text_hashes
+from gateway.tables.copies import WHOLE_ROW, Copies, pack_lines
 
 _ENTRY = np.dtype(
     [("time", "u8"), ("series", "u8"), ("identity", "u8"), ("row", "i8"), ("column", "i4"), ("width", "i4")]

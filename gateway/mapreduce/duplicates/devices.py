@@ -24,7 +24,7 @@ from numpy.typing import NDArray
 from gateway.mapreduce.columnar.batch import Batch, Doubles, Integers
 from gateway.mapreduce.duplicates.identity import Compared, fields_hash, mixed, names_hash, time_bits
 from gateway.mapreduce.duplicates.passes import Task, Workspace, write_by_table
-from underlay.data.tables.checking.profile import Hashes
+from gateway.tables.checking.profile import Hashes
 
 _ROW = np.dtype([("time_s", "f8"), ("kind", "u8"), ("content", "u8"), ("hash", "u8")])
 _STEPS_MAX = 64

@@ -27,18 +27,18 @@ from gateway.mapreduce.compute.profiling import RECORDS_MAX, batch_of, bits_of
 from gateway.mapreduce.data.records import Record, Row
 from gateway.mapreduce.inputs.row_kinds import as_written
 from gateway.mapreduce.inputs.splits import FileSplit
+from gateway.meaning import base_unit, convert
 from gateway.observations.formats.reading import device_name, kind_name
 from gateway.observations.formats.values import in_base_unit, unit_of
 from gateway.observations.readings import is_event, notes_of
 from gateway.observations.validation import UNNUMBERED, UNNUMBERED_MIN
 from gateway.storage.identity import identifying
-from underlay.data.database import connect
-from underlay.data.meaning import base_unit, convert
-from underlay.data.tables.checking.profile import Hashes, hashed, text_hashes
-from underlay.data.tables.checking.units import units_as_read
-from underlay.data.tables.columns.event_logs import EVENT_KIND
-from underlay.data.tables.layout import Field, Layout
-from underlay.data.tables.parsing.rows import units_of
+from gateway.tables.checking.profile import Hashes, hashed, text_hashes
+from gateway.tables.checking.units import units_as_read
+from gateway.tables.columns.event_logs import EVENT_KIND
+from gateway.tables.database import connect
+from gateway.tables.layout import Field, Layout
+from gateway.tables.parsing.rows import units_of
 
 LINE_BITS = 40
 _BUDGET_BYTES = 32 << 20

@@ -44,13 +44,13 @@ from gateway.mapreduce.model.grouping import Grouping
 from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, JobSource
 from gateway.mapreduce.model.query import ATTRIBUTES
 from gateway.mapreduce.output.copies import COUNT_ALL, COUNT_ONCE
-from underlay.data.tables.ambiguity import Choice
-from underlay.data.tables.checking.file_devices import device_column
-from underlay.data.tables.checking.series_rules import as_device
-from underlay.data.tables.columns.views import Wanted
-from underlay.data.tables.copies import EACH_FILE, Copies
-from underlay.data.tables.layout import Layout
-from underlay.data.tables.options import TableOptions
+from gateway.tables.ambiguity import Choice
+from gateway.tables.checking.file_devices import device_column
+from gateway.tables.checking.series_rules import as_device
+from gateway.tables.columns.views import Wanted
+from gateway.tables.copies import EACH_FILE, Copies
+from gateway.tables.layout import Layout
+from gateway.tables.options import TableOptions
 from underlay.errors import RunFailed
 from underlay.kernel.temporary import temporary_folder
 

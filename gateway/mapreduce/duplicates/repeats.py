@@ -25,10 +25,10 @@ from gateway.mapreduce.duplicates.identity import Compared, only_times, row_code
 from gateway.mapreduce.duplicates.passes import Task, Workspace, run_pass, write_by_table
 from gateway.mapreduce.duplicates.runs import starts_run
 from gateway.mapreduce.duplicates.spans import SPAN, of_each_column
-from underlay.data.tables.checking.profile import Coded, Profile, turns
-from underlay.data.tables.layout import Layout
-from underlay.data.tables.parsing.recording_times import FROM_NAME, is_offset, lacks_date, pattern_and_day
-from underlay.data.tables.parsing.times import PER_SECOND, WRONG_SCALE_S
+from gateway.tables.checking.profile import Coded, Profile, turns
+from gateway.tables.layout import Layout
+from gateway.tables.parsing.recording_times import FROM_NAME, is_offset, lacks_date, pattern_and_day
+from gateway.tables.parsing.times import PER_SECOND, WRONG_SCALE_S
 
 
 def downloads_within(

@@ -24,7 +24,7 @@ from gateway.mapreduce.duplicates.identity import (
     series_hashes,
 )
 from gateway.mapreduce.duplicates.passes import Survey, Task
-from underlay.data.tables.checking.profile import Hashes, hashed
+from gateway.tables.checking.profile import Hashes, hashed
 
 SPAN = np.dtype([("series", "u8"), ("download", "i8"), ("first_s", "f8"), ("last_s", "f8")])
 """The time range of one series in one download. `download` is where it begins, as in `identity.row_codes`."""

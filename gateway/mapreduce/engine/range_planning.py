@@ -38,9 +38,9 @@ from gateway.mapreduce.inputs.key_ranges import KeyRanges
 from gateway.mapreduce.inputs.splits import RangeSplit, StoreSplit
 from gateway.storage.reader import PAGE_KEYS, problem_of
 from gateway.storage.series.keys import PREFIX, BlockKey, end_of
+from gateway.tables.checking.dated_gaps import GAP_DELAY_S
 from kv.client import Client, Reply
 from kv.slots import slot_of
-from underlay.data.tables.checking.dated_gaps import GAP_DELAY_S
 from underlay.node import Context
 
 _PAGES_PER_SPLIT = 8

@@ -19,8 +19,8 @@ from gateway.mapreduce.inputs.key_ranges import KeyRanges
 from gateway.mapreduce.inputs.splits import BadFile, FileGroup, FileSplit, plan_inputs, split_files
 from gateway.mapreduce.loading.job_input import expected_input
 from gateway.mapreduce.loading.job_loading import load
-from underlay.data.tables.opening.locations import input_path
-from underlay.data.tables.opening.s3 import S3Path
+from gateway.tables.opening.locations import input_path
+from gateway.tables.opening.s3 import S3Path
 from underlay.kernel.users import NOBODY, User, is_mapped
 from underlay.messages import Message
 

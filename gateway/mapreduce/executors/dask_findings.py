@@ -31,7 +31,7 @@ from gateway.mapreduce.duplicates.passes import Extent, Task
 from gateway.mapreduce.executors.dask_workspace import DaskWorkspace
 from gateway.mapreduce.inputs.splits import BadFile, FileSplit
 from gateway.mapreduce.model.job import JobSource
-from underlay.data.tables.checking.profile import ROW, hashed
+from gateway.tables.checking.profile import ROW, hashed
 
 _READING = np.dtype([("instant", "u8"), ("content", "u8"), ("file", "u4")])
 """The arguments of `PointCheck.compare`."""

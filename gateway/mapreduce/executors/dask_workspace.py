@@ -18,11 +18,11 @@ from typing import Any, TypeVar
 from gateway.mapreduce.compute.isolation import tune_memory
 from gateway.mapreduce.duplicates.passes import Extent, Task, Workspace
 from gateway.mapreduce.inputs.splits import CLUSTER_TASKS_MIN, FileSplit, InputPlan, as_bad_file, cut_into
-from underlay.data.tables.layout import Layout
-from underlay.data.tables.opening.blocks import parts, parts_key
-from underlay.data.tables.opening.locations import pinned_name
-from underlay.data.tables.opening.per_file import reading_with
-from underlay.data.tables.opening.s3 import S3Path, fetching_once
+from gateway.tables.layout import Layout
+from gateway.tables.opening.blocks import parts, parts_key
+from gateway.tables.opening.locations import pinned_name
+from gateway.tables.opening.per_file import reading_with
+from gateway.tables.opening.s3 import S3Path, fetching_once
 from underlay.errors import InputError
 from underlay.kernel.temporary import temporary_folder
 from underlay.support.dask_cluster import DaskCluster

@@ -34,7 +34,7 @@ from gateway.mapreduce.inputs.splits import BadFile, FileSplit
 from gateway.mapreduce.inputs.units import REPEATS_MAX, Targets
 from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.model.job import JobSource
-from underlay.data.tables.opening.s3 import S3Path
+from gateway.tables.opening.s3 import S3Path
 from underlay.kernel.system import DEADLINE_STATUS, cores, limit_memory, set_deadline
 from underlay.support.pool import WorkerDied, process_pool, send_note
 from underlay.support.stages import announce, listener

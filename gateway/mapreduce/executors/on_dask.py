@@ -46,9 +46,9 @@ from gateway.mapreduce.loading.job_input import expected_input
 from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.model.job import JobSource
 from gateway.mapreduce.output.results import Result
-from underlay.data.tables.opening.locations import input_path
-from underlay.data.tables.opening.per_file import reading_with
-from underlay.data.tables.opening.s3 import S3Path, fetching_once
+from gateway.tables.opening.locations import input_path
+from gateway.tables.opening.per_file import reading_with
+from gateway.tables.opening.s3 import S3Path, fetching_once
 from underlay.errors import Unavailable
 from underlay.kernel.temporary import temporary_folder
 from underlay.support.dask_cluster import ClusterFailed, dask_cluster

@@ -28,8 +28,8 @@ from xxhash import xxh3_64_intdigest
 from gateway.mapreduce.inputs.payload_units import unit_in_name
 from gateway.mapreduce.inputs.splits import InputPlan
 from gateway.mapreduce.inputs.unit_evidence import UnitUse
-from underlay.data.meaning import UNIT_NAMES, base_unit, convert, is_one_of, names_a_unit, unit_name
-from underlay.data.tables.checking.units import units_as_read
+from gateway.meaning import UNIT_NAMES, base_unit, convert, is_one_of, names_a_unit, unit_name
+from gateway.tables.checking.units import units_as_read
 
 _VALUES = ("value", "value * (1.01 + rowid % 7 / 100)", "value * 1000", "value / 1000", "-value - 1000")
 _TRIED_MAX = 50

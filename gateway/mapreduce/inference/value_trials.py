@@ -25,7 +25,7 @@ from gateway.mapreduce.inputs.unit_evidence import UnitUse
 from gateway.mapreduce.model.operators import Functions, Operator, pack_value, unpack_value
 from gateway.mapreduce.model.outputs import Outputs, hash_of, outputs_of
 from gateway.mapreduce.model.values import Values
-from underlay.data.meaning import unit_name
+from gateway.meaning import unit_name
 
 _POSITIVE = [10 ** (step / 8) for step in range(-24, 57)]
 """From 0.001 to 10 million, close enough to tell a threshold in °C from the same one in °F."""

@@ -9,7 +9,7 @@ import msgspec
 
 from gateway.mapreduce.inputs.splits import Selection
 from gateway.observations.validation import EVENT_S_MAX
-from underlay.data.times import parse_bound
+from gateway.times import parse_bound
 
 BOUNDS = ("since", "until")
 """The parameters that every job takes."""

@@ -7,13 +7,13 @@ from datetime import datetime, timedelta
 
 from gateway import rules
 from gateway.mapreduce.inputs.splits import AmbiguousFile, FileSplit, as_bad_file
-from underlay.data.tables.ambiguity import Choice, column_argument
-from underlay.data.tables.detecting.time_zones import zones_in
-from underlay.data.tables.layout import Layout
-from underlay.data.tables.opening.per_file import each_file
-from underlay.data.tables.options import TableOptions
-from underlay.data.tables.parsing.times import table_zone
-from underlay.data.tables.parsing.zone_column import joins_zones
+from gateway.tables.ambiguity import Choice, column_argument
+from gateway.tables.detecting.time_zones import zones_in
+from gateway.tables.layout import Layout
+from gateway.tables.opening.per_file import each_file
+from gateway.tables.options import TableOptions
+from gateway.tables.parsing.times import table_zone
+from gateway.tables.parsing.zone_column import joins_zones
 from underlay.diagnostics import Diagnostic
 from underlay.wording import abridged_list
 

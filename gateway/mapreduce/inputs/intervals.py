@@ -14,10 +14,10 @@ from pathlib import Path
 import msgspec
 
 from gateway.observations.formats.reading import device_name
-from underlay.data.tables.columns.views import Wanted
-from underlay.data.tables.layout import Layout
-from underlay.data.tables.opening.blocks import text_blocks
-from underlay.data.tables.opening.per_file import reads_file
+from gateway.tables.columns.views import Wanted
+from gateway.tables.layout import Layout
+from gateway.tables.opening.blocks import text_blocks
+from gateway.tables.opening.per_file import reads_file
 
 MARK = "ends_interval"
 _INTERVAL = {"interval", "period", "hour"}
@@ -34,7 +34,7 @@ def ends_intervals(layout: Layout) -> bool:
 @reads_file
 def marked_series(path: Path, layout: Layout) -> list[tuple[str, str]]:
     """The devices and kinds that an export marks. A file may join the exports of several series."""
-    from underlay.data.tables.detecting.distinct import distinct_rows  # noqa: PLC0415 (slow imports)
+    from gateway.tables.detecting.distinct import distinct_rows  # noqa: PLC0415 (slow imports)
 
     series = set()
     if layout.native:

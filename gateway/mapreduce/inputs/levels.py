@@ -10,8 +10,8 @@ from collections.abc import Iterable
 
 from gateway import rules
 from gateway.mapreduce.inputs.splits import AmbiguousFile, BadFile
-from underlay.data.meaning import key_of
-from underlay.data.tables.ambiguity import Choice
+from gateway.meaning import key_of
+from gateway.tables.ambiguity import Choice
 
 LEVEL_COLUMN = "observationLevel"
 LEVELS = ("event", "media")

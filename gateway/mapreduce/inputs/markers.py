@@ -14,7 +14,7 @@ from typing import Any
 import msgspec
 
 from gateway.observations.readings import GAP_PAYLOAD, value_candidates
-from underlay.data.tables.parsing.cells import EMPTY_CELLS, GAP_FIELD, is_marker
+from gateway.tables.parsing.cells import EMPTY_CELLS, GAP_FIELD, is_marker
 
 _NULL_PAYLOAD = msgspec.msgpack.encode(None)
 

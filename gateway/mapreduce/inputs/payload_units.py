@@ -6,8 +6,8 @@ from functools import lru_cache
 from typing import TYPE_CHECKING, Any
 
 from gateway.mapreduce.data.records import Record
+from gateway.meaning import UNIT_NAMES, base_unit, convert, is_one_of, temperature_unit, unit_name
 from gateway.observations.readings import is_event
-from underlay.data.meaning import UNIT_NAMES, base_unit, convert, is_one_of, temperature_unit, unit_name
 
 if TYPE_CHECKING:
     from gateway.mapreduce.inputs.units import Targets

@@ -15,16 +15,16 @@ import msgspec
 from msgspec.structs import replace
 
 from gateway.mapreduce.data.records import Record
+from gateway.meaning import base_unit, convert, key_of, unit_name
 from gateway.observations.formats.reading import CELSIUS_DIGITS, kind_name
 from gateway.observations.formats.values import unit_field, unit_of
-from underlay.data import rules
-from underlay.data.meaning import base_unit, convert, key_of, unit_name
-from underlay.data.tables.columns.headings import heading_of, kind_and_unit
-from underlay.data.tables.columns.views import Wanted, columns_called, find_column, kinds_called
-from underlay.data.tables.layout import Layout
-from underlay.data.tables.opening.blocks import text_blocks
-from underlay.data.tables.opening.per_file import each_file
-from underlay.data.tables.parsing.cells import name_of
+from gateway.tables import rules
+from gateway.tables.columns.headings import heading_of, kind_and_unit
+from gateway.tables.columns.views import Wanted, columns_called, find_column, kinds_called
+from gateway.tables.layout import Layout
+from gateway.tables.opening.blocks import text_blocks
+from gateway.tables.opening.per_file import each_file
+from gateway.tables.parsing.cells import name_of
 from underlay.errors import InputError
 
 _HASH = re.compile(r"-[0-9a-f]{8}$")
@@ -133,7 +133,7 @@ def _unit_clashes(layouts: Sequence[Layout]) -> Iterator[tuple[str, tuple[str, s
 
     Tables are converted by their own spelling of a kind, so `Power` in kW stays beside `power` in W.
     """
-    from underlay.data.tables.checking.units import units_as_read  # noqa: PLC0415 (slow imports)
+    from gateway.tables.checking.units import units_as_read  # noqa: PLC0415 (slow imports)
 
     tables = [layout for layout in layouts if not layout.has_payloads]
     if len(tables) < 2 or not any(layout.kind_aliases or layout.value_aliases for layout in tables):
@@ -191,8 +191,8 @@ class _Line(msgspec.Struct):
 
 def _kinds_in(path: Path, layout: Layout, enough: set[str]) -> list[str]:
     """The kinds of a file. The search may end once it has found those in `enough`."""
-    from underlay.data.tables.detecting.distinct import distinct_rows  # noqa: PLC0415 (slow imports)
-    from underlay.data.tables.detecting.headers import first_rows  # noqa: PLC0415
+    from gateway.tables.detecting.distinct import distinct_rows  # noqa: PLC0415 (slow imports)
+    from gateway.tables.detecting.headers import first_rows  # noqa: PLC0415
 
     kinds: set[str] = set()
     if layout.native:

@@ -9,8 +9,8 @@ from operator import attrgetter
 from msgspec.structs import replace
 
 from gateway.mapreduce.data.records import Record
-from underlay.data.tables.columns.views import Wanted
-from underlay.data.tables.layout import Layout
+from gateway.tables.columns.views import Wanted
+from gateway.tables.layout import Layout
 
 
 def as_read(layout: Layout, view: Layout, wanted: Wanted) -> Layout:

@@ -2,7 +2,7 @@
 
 Workers copy store splits to scratch space first. They read file splits in place (`compute.files`).
 
-A `Layout` says how a table is stored and what its columns mean (`underlay.data.tables.layout`). *Copies* are
+A `Layout` says how a table is stored and what its columns mean (`gateway.tables.layout`). *Copies* are
 rows that the input has twice, and that readers skip (`gateway.mapreduce.duplicates`).
 """
 
@@ -28,18 +28,18 @@ from gateway.mapreduce.data.records import Record
 from gateway.mapreduce.inputs.key_ranges import KeyRanges
 from gateway.mapreduce.inputs.row_kinds import with_common_aliases
 from gateway.observations.formats.reading import device_name, kind_name, stored_pattern
+from gateway.tables.ambiguity import Ambiguous
+from gateway.tables.columns.views import Wanted, must_state_records, view
+from gateway.tables.copies import EACH_FILE
+from gateway.tables.device_patterns import SUFFIXES, is_pattern
+from gateway.tables.layout import Layout
+from gateway.tables.opening.blocks import BLOCK_BYTES, END, count_lines, parts
+from gateway.tables.opening.containers import unpacked
+from gateway.tables.opening.empty_files import without_empty
+from gateway.tables.opening.locations import InputName, input_files, input_path, pinned_name
+from gateway.tables.opening.sheet_paths import with_sheet_name
+from gateway.tables.options import MissedKeys, TableOptions
 from kv.slots import SLOTS, slot_of
-from underlay.data.tables.ambiguity import Ambiguous
-from underlay.data.tables.columns.views import Wanted, must_state_records, view
-from underlay.data.tables.copies import EACH_FILE
-from underlay.data.tables.device_patterns import SUFFIXES, is_pattern
-from underlay.data.tables.layout import Layout
-from underlay.data.tables.opening.blocks import BLOCK_BYTES, END, count_lines, parts
-from underlay.data.tables.opening.containers import unpacked
-from underlay.data.tables.opening.empty_files import without_empty
-from underlay.data.tables.opening.locations import InputName, input_files, input_path, pinned_name
-from underlay.data.tables.opening.sheet_paths import with_sheet_name
-from underlay.data.tables.options import MissedKeys, TableOptions
 from underlay.errors import InputError, RunFailed
 from underlay.messages import FRAME_BYTES_MAX, MESSAGE_BYTES_MAX
 from underlay.node import Address
@@ -175,7 +175,7 @@ class FileSplit(msgspec.Struct, frozen=True, array_like=True, tag=2):
     label: str = ""
     """Distinguishes input files with the same name. If empty, the base name is used."""
     layout: Layout | None = None
-    """How to read a table. Its splits are those of `underlay.data.tables.opening.blocks.parts`."""
+    """How to read a table. Its splits are those of `gateway.tables.opening.blocks.parts`."""
 
     @property
     def file(self) -> Path:
@@ -270,7 +270,7 @@ class ExpectedInput(msgspec.Struct, frozen=True):
 
     def layouts_of(self, paths: Sequence[Path]) -> list[Layout | None]:
         """The layouts of a job's files, which agree on devices and units. Raises BadFile."""
-        from underlay.data.tables.selection import layouts_for  # noqa: PLC0415 (imports numpy)
+        from gateway.tables.selection import layouts_for  # noqa: PLC0415 (imports numpy)
 
         # An empty file may be an export without observations, but CSV would have a header.
         tables = [
@@ -290,7 +290,7 @@ class ExpectedInput(msgspec.Struct, frozen=True):
         """Replace workbooks by the sheets that the job reads. Raises InputError."""
         if not any(map(self.is_table, paths)):
             return list(paths)
-        from underlay.data.tables.sheet_selection import sheets_of  # noqa: PLC0415 (imports numpy)
+        from gateway.tables.sheet_selection import sheets_of  # noqa: PLC0415 (imports numpy)
 
         sheets = sheets_of(list(filter(self.is_table, paths)), self.options, self.kind, self.wanted)
         return [sheet for path in paths for sheet in sheets.get(path, [path])]
@@ -430,8 +430,8 @@ def _as_one_input(
     tables = {path: layout for path, layout in zip(paths, layouts, strict=True) if layout}
     if not tables:
         return layouts
-    from underlay.data.tables.checking.dated_files import with_dated_devices  # noqa: PLC0415 (imports numpy)
-    from underlay.data.tables.sheet_selection import with_sheet_notes  # noqa: PLC0415
+    from gateway.tables.checking.dated_files import with_dated_devices  # noqa: PLC0415 (imports numpy)
+    from gateway.tables.sheet_selection import with_sheet_notes  # noqa: PLC0415
 
     tables = with_dated_devices(tables, options, is_noted="device" in wanted.attributes)
     return list(map(with_sheet_notes(tables, options).get, paths))

@@ -25,8 +25,8 @@ import msgspec
 from gateway.mapreduce.data.counters import sum_counters
 from gateway.mapreduce.inputs.splits import AmbiguousFile
 from gateway.mapreduce.inputs.unit_evidence import UnitUse, treats_alike
-from underlay.data.meaning import base_unit, common_unit
-from underlay.data.tables.ambiguity import Choice
+from gateway.meaning import base_unit, common_unit
+from gateway.tables.ambiguity import Choice
 
 UNIT_RULE_PARAMETER = "input.unit.*"
 """Overrides `Job.units`."""

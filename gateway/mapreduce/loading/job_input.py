@@ -34,7 +34,7 @@ from gateway.mapreduce.model.job import (
     is_count,
 )
 from gateway.storage.import_records.tables import ImportedTable
-from underlay.data.tables.options import MissedKeys, TableOptions
+from gateway.tables.options import MissedKeys, TableOptions
 
 _LINE_ATTRIBUTES = frozenset(("text", "file", "offset", "number"))
 _RECORD_ATTRIBUTES = frozenset(("device", "kind", "t_event", "fields"))

@@ -56,7 +56,7 @@ from gateway.mapreduce.model.job import (
     unit_rule,
     with_bounds,
 )
-from underlay.data.tables.options import TableOptions
+from gateway.tables.options import TableOptions
 from underlay.errors import suggestion
 from underlay.support.bounded import BoundedMap
 

@@ -45,7 +45,7 @@ from gateway.mapreduce.model.getters import (
 from gateway.mapreduce.model.grouping import Field, Grouping
 from gateway.mapreduce.model.job import IMPORTED_PARAMETER, Job, JobSource, is_count
 from gateway.mapreduce.model.operators import Functions, Operator
-from underlay.data.tables.columns.views import Wanted
+from gateway.tables.columns.views import Wanted
 
 _COUNTING = (Count, Distinct, TopK)
 _NUMERIC = (Histogram, Max, Mean, Min, Quantile, Sum, Variance)

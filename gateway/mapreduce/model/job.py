@@ -22,9 +22,9 @@ from gateway.mapreduce.model.filling import Filling
 from gateway.mapreduce.model.getters import may_read_payloads, sides_of
 from gateway.mapreduce.model.grouping import Field, Grouping, lag_of
 from gateway.mapreduce.model.operators import Combiner, Functions, Mapper, Operator, Reducer
+from gateway.meaning import unit_name
 from gateway.observations.formats.full_kinds import ANY_SHORTENED
-from underlay.data.meaning import unit_name
-from underlay.data.tables.options import TableOptions
+from gateway.tables.options import TableOptions
 
 SOURCE_BYTES_MAX = 40 * 1024
 """A job file has to fit in one message."""

@@ -9,7 +9,7 @@ from gateway.mapreduce.aggregates import Aggregate
 from gateway.mapreduce.aggregates.time_weighted import TimeWeighted
 from gateway.mapreduce.data.arrival_order import ordered_s
 from gateway.mapreduce.inputs.markers import has_no_value, is_gap_record, states_no_value
-from underlay.data.tables.parsing.cells import is_marker
+from gateway.tables.parsing.cells import is_marker
 
 Getter = Callable[[Any], Any]
 

@@ -50,10 +50,10 @@ from gateway.mapreduce.model.grouping import Column, Field, Grouping, key_getter
 from gateway.mapreduce.model.job import REDUCES, Job, stated_selection, with_bounds, with_windows
 from gateway.mapreduce.model.joining import DIRECTIONS, NearestJoin, Side
 from gateway.mapreduce.model.operators import Combiner, Mapper, Reducer
+from gateway.meaning import STATES
 from gateway.observations.readings import value_candidates
-from underlay.data.meaning import STATES
-from underlay.data.tables.options import TableOptions
-from underlay.data.times import parse_bound
+from gateway.tables.options import TableOptions
+from gateway.times import parse_bound
 from underlay.durations import duration_s
 
 Getter = Callable[[Any], Any]

@@ -9,10 +9,10 @@ from gateway.mapreduce.inputs.splits import as_bad_file, matcher
 from gateway.mapreduce.loading.job_input import expected_input
 from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.model.job import JobSource
-from underlay.data.tables.checking.doubtful_codes import about_codes, ask_about_codes
-from underlay.data.tables.columns.views import Wanted, columns_read
-from underlay.data.tables.layout import Code, Layout
-from underlay.data.tables.parsing.error_codes import CODES, kind_of
+from gateway.tables.checking.doubtful_codes import about_codes, ask_about_codes
+from gateway.tables.columns.views import Wanted, columns_read
+from gateway.tables.layout import Code, Layout
+from gateway.tables.parsing.error_codes import CODES, kind_of
 from underlay.diagnostics import Diagnostic
 
 

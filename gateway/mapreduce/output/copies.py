@@ -15,8 +15,8 @@ from gateway.mapreduce.inputs.splits import FileSplit
 from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.model.grouping import Grouping
 from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, JobSource
-from underlay.data.tables.ambiguity import Choice
-from underlay.data.tables.survey import about_duplicates
+from gateway.tables.ambiguity import Choice
+from gateway.tables.survey import about_duplicates
 from underlay.diagnostics import Diagnostic
 from underlay.wording import abridged_list, counted
 

@@ -32,19 +32,19 @@ from gateway.mapreduce.output.input_rules import check_input
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
 from gateway.mapreduce.output.unknown_names import Series, check_value, listed_names
-from underlay.data.meaning import quantities_of_unit
-from underlay.data.rules import (
+from gateway.meaning import quantities_of_unit
+from gateway.tables.ambiguity import Ambiguous, Choice
+from gateway.tables.causes import once_per_cause
+from gateway.tables.columns.views import Wanted, columns_read
+from gateway.tables.layout import Layout
+from gateway.tables.rules import (
     AMBIGUOUS_ZONE,
     DATE_FROM_NAME,
     NON_NUMERIC,
     TIME_COLUMN_GUESSED,
     UTC_ASSUMED,
 )
-from underlay.data.tables.ambiguity import Ambiguous, Choice
-from underlay.data.tables.causes import once_per_cause
-from underlay.data.tables.columns.views import Wanted, columns_read
-from underlay.data.tables.layout import Layout
-from underlay.data.tables.survey import sample_blocks, survey
+from gateway.tables.survey import sample_blocks, survey
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError, nearest, suggestion
 from underlay.wording import abridged_list

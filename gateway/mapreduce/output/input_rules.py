@@ -28,18 +28,18 @@ from gateway.mapreduce.model.query import event, is_event
 from gateway.mapreduce.output.codes import check_codes
 from gateway.mapreduce.output.copies import about_copies
 from gateway.mapreduce.output.results import iso_time
-from underlay.data.meaning import is_one_of
-from underlay.data.rules import CONFLICTS, NON_NUMERIC
-from underlay.data.tables.ambiguity import Choice
-from underlay.data.tables.checking.file_devices import about_file_devices
-from underlay.data.tables.checking.series_rules import AS_EVENTS, as_device, measured_columns, names_nothing
-from underlay.data.tables.columns.devices import may_name_devices
-from underlay.data.tables.columns.stated_columns import has_columns
-from underlay.data.tables.columns.time_columns import has_timestamps
-from underlay.data.tables.detecting.headers import first_rows, has_rows
-from underlay.data.tables.layout import Layout
-from underlay.data.tables.parsing.repeated_hours import is_repeated_somewhere, may_be_local_time
-from underlay.data.tables.parsing.rows import time_cell
+from gateway.meaning import is_one_of
+from gateway.tables.ambiguity import Choice
+from gateway.tables.checking.file_devices import about_file_devices
+from gateway.tables.checking.series_rules import AS_EVENTS, as_device, measured_columns, names_nothing
+from gateway.tables.columns.devices import may_name_devices
+from gateway.tables.columns.stated_columns import has_columns
+from gateway.tables.columns.time_columns import has_timestamps
+from gateway.tables.detecting.headers import first_rows, has_rows
+from gateway.tables.layout import Layout
+from gateway.tables.parsing.repeated_hours import is_repeated_somewhere, may_be_local_time
+from gateway.tables.parsing.rows import time_cell
+from gateway.tables.rules import CONFLICTS, NON_NUMERIC
 from underlay.diagnostics import Diagnostic
 from underlay.wording import abridged_list, counted
 

@@ -22,7 +22,7 @@ import msgspec
 
 from gateway.mapreduce.data.errors import JobFailed
 from gateway.mapreduce.output.results import Table
-from underlay.data.database import connect
+from gateway.tables.database import connect
 from underlay.kernel.temporary import temporary_folder
 from underlay.support.files import replacing
 

@@ -12,7 +12,7 @@ from gateway.mapreduce.facts import FURTHER_SERIES, NO_VALUE, Tally
 from gateway.mapreduce.inputs.levels import LEVELS, LEVELS_WARNING
 from gateway.mapreduce.inputs.units import UnitReport
 from gateway.mapreduce.output.results import Result, iso_time
-from underlay.data.rules import MIXED_UNITS
+from gateway.tables.rules import MIXED_UNITS
 from underlay.diagnostics import Diagnostic
 from underlay.wording import abridged_list, counted
 

@@ -3,8 +3,7 @@
 Start with `gateway.mapreduce.api.job_sql`, which calls the steps in order.
 
 - Which views and names does a query use? `usage`.
-- How do files become `source`? `any_table`, `cell_table`, then `column_types` with `time_columns`
-  and `source_codes`.
+- How do files become `source`? `any_table`, `cell_table`, then `column_types` with `source_codes`.
 - How do stored records reach DuckDB? `export`, with `plain_readings` as its fast path.
 - How do imported tables get their names and rows back? `stored_readings`, `stored_source` and `plain_rows`.
 - Which of them does `source` mean? `table_choice`.

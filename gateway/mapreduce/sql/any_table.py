@@ -27,15 +27,15 @@ from gateway.mapreduce.inputs.splits import (
     as_bad_file,
     plan_inputs,
 )
-from underlay.data.tables.checking.code_verdicts import with_codes
-from underlay.data.tables.columns.views import Wanted
-from underlay.data.tables.detecting.headers import skip_unit_rows
-from underlay.data.tables.detecting.mixed_zones import MIXED_ZONES
-from underlay.data.tables.detecting.sniffing import blaming
-from underlay.data.tables.detecting.totals import note_total_rows
-from underlay.data.tables.detecting.untimed import untimed_outline
-from underlay.data.tables.layout import Field, Layout
-from underlay.data.tables.options import TableOptions, states_no_times
+from gateway.tables.checking.code_verdicts import with_codes
+from gateway.tables.columns.views import Wanted
+from gateway.tables.detecting.headers import skip_unit_rows
+from gateway.tables.detecting.mixed_zones import MIXED_ZONES
+from gateway.tables.detecting.sniffing import blaming
+from gateway.tables.detecting.totals import note_total_rows
+from gateway.tables.detecting.untimed import untimed_outline
+from gateway.tables.layout import Field, Layout
+from gateway.tables.options import TableOptions, states_no_times
 
 _WANTED_BY_SOURCE = Wanted(attributes=("device", "kind"), ignores_times=True)
 """The planner asks what a job reads. This omits `value`, so that the user need not choose a value column."""

@@ -11,7 +11,7 @@ from gateway.mapreduce.data.bad_rows_limit import BadRowsLimit
 from gateway.mapreduce.data.errors import only_failures
 from gateway.mapreduce.inputs.splits import BadFile, FileSplit
 from gateway.mapreduce.output.results import Result
-from underlay.data.tables.parsing.missing_times import NO_TIME
+from gateway.tables.parsing.missing_times import NO_TIME
 
 _NO_INDEX = -1
 """The index of a bad row that never became a record."""

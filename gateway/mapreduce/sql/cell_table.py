@@ -1,7 +1,7 @@
 """Holds the cells of files in DuckDB as they are written. `column_types` converts them.
 
 DuckDB reads the *regular* rows itself. The others go to the *row reader*, which is the Python code in
-`underlay.data.tables`. A `Stretch` is a run of consecutive rows of one file (`columnar.chunks`).
+`gateway.tables`. A `Stretch` is a run of consecutive rows of one file (`columnar.chunks`).
 """
 
 from __future__ import annotations
@@ -27,12 +27,12 @@ from gateway.mapreduce.columnar.chunks import (
 from gateway.mapreduce.columnar.scan import OnSkipped
 from gateway.mapreduce.columnar.times import ask_times
 from gateway.mapreduce.output.parquet import literal
-from underlay.data.tables.checking.profile import surplus
-from underlay.data.tables.layout import Layout
-from underlay.data.tables.parsing.cells import MISSING_WORDS
-from underlay.data.tables.parsing.rows import DASHES, aligned_cells, fitted, is_filler, skips_dashes
-from underlay.data.tables.parsing.times import RepeatedTime
-from underlay.data.tables.parsing.zone_column import parser_of_times
+from gateway.tables.checking.profile import surplus
+from gateway.tables.layout import Layout
+from gateway.tables.parsing.cells import MISSING_WORDS
+from gateway.tables.parsing.rows import DASHES, aligned_cells, fitted, is_filler, skips_dashes
+from gateway.tables.parsing.times import RepeatedTime
+from gateway.tables.parsing.zone_column import parser_of_times
 
 _CHUNK_BYTES = 64 << 20
 _PART_COLUMNS = 128

@@ -22,13 +22,19 @@ from gateway.mapreduce.output.parquet import literal, quoted
 from gateway.mapreduce.sql.cell_table import CellTable, is_present
 from gateway.mapreduce.sql.database import distinct_names
 from gateway.mapreduce.sql.source_codes import without_codes
-from gateway.mapreduce.sql.time_columns import CLOCK, DATE_FORMATS, DAY_LETTERS, keeps_clock_text, time_layout
 from gateway.mapreduce.sql.usage import QueryUsage
-from underlay.data import rules
-from underlay.data.tables.columns.column_types import type_of
-from underlay.data.tables.layout import Field, Layout
-from underlay.data.tables.options import TableOptions
-from underlay.data.tables.parsing.cells import decimal_sign, name_of, number_of, value_parser
+from gateway.tables import rules
+from gateway.tables.columns.column_types import type_of
+from gateway.tables.columns.further_times import (
+    CLOCK,
+    DATE_FORMATS,
+    DAY_LETTERS,
+    keeps_clock_text,
+    time_layout,
+)
+from gateway.tables.layout import Field, Layout
+from gateway.tables.options import TableOptions
+from gateway.tables.parsing.cells import decimal_sign, name_of, number_of, value_parser
 from underlay.diagnostics import Diagnostic, Rule
 from underlay.errors import InputError
 

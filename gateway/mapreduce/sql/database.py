@@ -15,8 +15,8 @@ from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.sql.result_rows import with_rows
 from gateway.mapreduce.sql.usage import QueryUsage
 from gateway.mapreduce.sql.zone_rules import check_zone_rules
-from underlay.data.database import connect, hide_progress_bar
-from underlay.data.times import zone_of
+from gateway.tables.database import connect, hide_progress_bar
+from gateway.times import zone_of
 from underlay.errors import InputError
 from underlay.kernel.temporary import temporary_folder
 

@@ -16,7 +16,7 @@ from gateway.mapreduce.output.parquet import literal
 from gateway.mapreduce.sql.kept_rows import Kept
 from gateway.mapreduce.sql.source import united
 from gateway.observations.validation import UNNUMBERED, UNNUMBERED_MIN
-from underlay.data.tables.layout import Layout
+from gateway.tables.layout import Layout
 
 COLUMNS = {
     "device": "VARCHAR", "kind": "VARCHAR", "value": "DOUBLE", "text": "VARCHAR", "sequence": "HUGEINT",

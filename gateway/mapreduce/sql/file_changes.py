@@ -13,7 +13,7 @@ from typing import NamedTuple
 from zlib import crc32
 
 from gateway.mapreduce.inputs.splits import BadFile
-from underlay.data.tables.opening.s3 import S3Path
+from gateway.tables.opening.s3 import S3Path
 
 _END_BYTES = 4096
 

@@ -25,7 +25,7 @@ from gateway.mapreduce.columnar.readings import Wanted
 from gateway.mapreduce.columnar.summary import GroupQuery, Groups, Summarized, Summarizer
 from gateway.mapreduce.columnar.times import has_other_notations
 from gateway.mapreduce.output.parquet import literal
-from underlay.data.tables.opening.s3 import S3Path
+from gateway.tables.opening.s3 import S3Path
 
 ROWS_MIN = 1 << 16
 """A smaller chunk is loaded faster than its query is planned."""

@@ -9,7 +9,7 @@ from gateway.mapreduce.inputs.levels import LEVEL_COLUMN, LEVELS, LEVELS_PROBLEM
 from gateway.mapreduce.inputs.splits import BadFile, InputPlan
 from gateway.mapreduce.output.parquet import quoted
 from gateway.mapreduce.sql.usage import QueryUsage
-from underlay.data.tables.detecting.distinct import distinct_rows
+from gateway.tables.detecting.distinct import distinct_rows
 from underlay.diagnostics import Diagnostic
 
 

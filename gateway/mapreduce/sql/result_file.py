@@ -17,7 +17,7 @@ import duckdb
 
 from gateway.mapreduce.data.errors import JobFailed
 from gateway.mapreduce.output.parquet import literal
-from underlay.data.database import connect
+from gateway.tables.database import connect
 from underlay.kernel.temporary import temporary_folder
 
 _GROUP_ROWS = 32_768

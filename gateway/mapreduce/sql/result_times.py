@@ -14,7 +14,7 @@ import duckdb
 
 from gateway.mapreduce.output.parquet import literal
 from gateway.mapreduce.output.results import iso_time
-from underlay.data.times import zone_of
+from gateway.times import zone_of
 
 TIME_TYPES = ("DATE", "TIMESTAMP", "TIMESTAMPTZ")
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)

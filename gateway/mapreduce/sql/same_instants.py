@@ -21,7 +21,7 @@ from gateway.mapreduce.output.copies import COUNT_ALL, COUNT_ONCE
 from gateway.mapreduce.output.input_rules import describe_conflict, differing_columns
 from gateway.mapreduce.sql.source import FILE_COLUMN
 from gateway.mapreduce.sql.usage import QueryUsage
-from underlay.data.tables.layout import Layout
+from gateway.tables.layout import Layout
 
 _SUMMARIES = {"summarize", "pivot", "pivot_wider"}
 _EXTREMES = {"min", "max", "arg_min", "arg_max", "argmin", "argmax", "min_by", "max_by"}

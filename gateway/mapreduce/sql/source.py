@@ -16,12 +16,12 @@ from gateway.mapreduce.sql.bad_rows import BadRows
 from gateway.mapreduce.sql.cell_table import CellTable, load_cells
 from gateway.mapreduce.sql.column_types import typed_columns
 from gateway.mapreduce.sql.database import distinct_names
-from gateway.mapreduce.sql.time_columns import keeps_clock_text
 from gateway.mapreduce.sql.usage import QueryUsage
-from underlay.data import rules
-from underlay.data.tables.causes import once_per_cause
-from underlay.data.tables.options import TableOptions
-from underlay.data.tables.parsing.recording_times import pattern_and_day
+from gateway.tables import rules
+from gateway.tables.causes import once_per_cause
+from gateway.tables.columns.further_times import keeps_clock_text
+from gateway.tables.options import TableOptions
+from gateway.tables.parsing.recording_times import pattern_and_day
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
 

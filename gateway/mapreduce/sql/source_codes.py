@@ -12,9 +12,9 @@ from gateway.mapreduce.inputs.splits import FileSplit, as_bad_file
 from gateway.mapreduce.output.parquet import literal
 from gateway.mapreduce.sql.cell_table import CellTable
 from gateway.mapreduce.sql.usage import QueryUsage
-from underlay.data.tables.checking.doubtful_codes import about_codes, ask_about_codes
-from underlay.data.tables.layout import Code, Layout
-from underlay.data.tables.parsing.error_codes import (
+from gateway.tables.checking.doubtful_codes import about_codes, ask_about_codes
+from gateway.tables.layout import Code, Layout
+from gateway.tables.parsing.error_codes import (
     codes_of,
     field_at,
     has_codes_by_kind,

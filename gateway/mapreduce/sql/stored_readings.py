@@ -16,8 +16,8 @@ from gateway.mapreduce.output.parquet import literal
 from gateway.mapreduce.sql.cell_table import is_present
 from gateway.mapreduce.sql.usage import QueryUsage
 from gateway.storage.import_records.tables import ImportedTable
-from underlay.data.tables.columns.event_logs import EVENT_KIND
-from underlay.data.tables.columns.views import spelling_in
+from gateway.tables.columns.event_logs import EVENT_KIND
+from gateway.tables.columns.views import spelling_in
 
 
 def spell_as_in_query(database: Any, tables: Sequence[ImportedTable], usage: QueryUsage) -> None:

@@ -34,8 +34,8 @@ from gateway.mapreduce.sql.readings import field_columns, readings_of_export
 from gateway.mapreduce.sql.table_choice import LIVE, about_union, create_source, related
 from gateway.mapreduce.sql.usage import QueryUsage
 from gateway.storage.import_records.tables import REMAINDER_KIND, ImportedTable
-from underlay.data.tables.layout import Layout
-from underlay.data.tables.options import TableOptions
+from gateway.tables.layout import Layout
+from gateway.tables.options import TableOptions
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
 from underlay.wording import abridged_list

@@ -12,7 +12,7 @@ from typing import Literal, NamedTuple
 
 import duckdb
 
-from underlay.data.database import connect
+from gateway.tables.database import connect
 
 
 class _Token(NamedTuple):

@@ -12,7 +12,7 @@ from zoneinfo import ZoneInfo
 
 import duckdb
 
-from underlay.data.times import zone_of
+from gateway.times import zone_of
 from underlay.errors import InputError
 from underlay.support.install_hints import library_command
 

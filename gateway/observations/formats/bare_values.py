@@ -5,11 +5,11 @@ from __future__ import annotations
 import re
 from typing import Any
 
+from gateway.meaning import QUANTITIES, is_one_of
 from gateway.observations.formats.credentials import masked_text
 from gateway.observations.formats.documents import Malformed
 from gateway.observations.formats.values import has_failed, scalar
-from underlay.data.meaning import QUANTITIES, is_one_of
-from underlay.data.tables.parsing.cells import GAP_FIELDS, is_marker
+from gateway.tables.parsing.cells import GAP_FIELDS, is_marker
 
 _TEXT_BYTES_MAX = 64
 _FAILED_NUMBERS = ("inf", "infinity", "ovf")

@@ -12,8 +12,8 @@ from functools import lru_cache
 from typing import Any, NamedTuple
 from urllib.parse import unquote
 
+from gateway.meaning import key_of
 from gateway.observations.formats.values import scalar
-from underlay.data.meaning import key_of
 
 MASK = "***"
 HINT = "pass|pwd|psk|secret|token|credential|auth|key|pin|code"

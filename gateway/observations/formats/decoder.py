@@ -52,8 +52,8 @@ from gateway.observations.readings import GAP_PAYLOAD, JPEG_START, json_value
 from gateway.observations.recent_runs import RecentRuns
 from gateway.observations.times import SKEW_S_MAX, UNIX_S_MIN, gateway_time
 from gateway.observations.validation import UNNUMBERED, Limits
-from underlay.data.tables.parsing.cells import GAP_FIELDS
-from underlay.data.times import zone_of
+from gateway.tables.parsing.cells import GAP_FIELDS
+from gateway.times import zone_of
 from underlay.support.bounded import BoundedMap
 
 JSON = "application/json"

@@ -12,6 +12,13 @@ from typing import Any
 
 import msgspec
 
+from gateway.meaning import (
+    CHIRPSTACK,
+    THE_THINGS_NETWORK,
+    Platform,
+    names_a_source,
+    names_a_unit,
+)
 from gateway.observations.formats.credentials import MASK
 from gateway.observations.formats.documents import Malformed
 from gateway.observations.formats.nesting import (
@@ -27,14 +34,7 @@ from gateway.observations.formats.nesting import (
 from gateway.observations.formats.reading import Reading
 from gateway.observations.formats.timestamps import Envelope, Timestamp
 from gateway.observations.formats.values import has_failed
-from underlay.data.meaning import (
-    CHIRPSTACK,
-    THE_THINGS_NETWORK,
-    Platform,
-    names_a_source,
-    names_a_unit,
-)
-from underlay.data.tables.parsing.cells import GAP_FIELDS
+from gateway.tables.parsing.cells import GAP_FIELDS
 
 _BARE_VALUE: Path = ()
 """The path of a message that is only a value, such as `21.5`."""

@@ -11,6 +11,7 @@ from collections import Counter
 from collections.abc import Collection, Container
 from typing import Any
 
+from gateway.meaning import names_a_source
 from gateway.observations.formats.credentials import MASK
 from gateway.observations.formats.documents import Malformed
 from gateway.observations.formats.timestamps import (
@@ -25,7 +26,6 @@ from gateway.observations.formats.timestamps import (
     timestamps_in,
 )
 from gateway.observations.formats.values import is_time_name, scalar
-from underlay.data.meaning import names_a_source
 
 Path = tuple[str, ...]
 Fields = dict[Path, Any]

@@ -9,6 +9,18 @@ from __future__ import annotations
 from collections.abc import Container
 from typing import Any
 
+from gateway.meaning import (
+    QUANTITIES,
+    is_one_of,
+    key_of,
+    looks_like_a_time,
+    names_a_source,
+    names_a_unit,
+    plain_names,
+    temperature_unit,
+    unit_name,
+    value_fields,
+)
 from gateway.observations.formats.credentials import MASK, masked
 from gateway.observations.formats.documents import Malformed, check_length
 from gateway.observations.formats.forms import credentials_in, numbers_in
@@ -26,19 +38,7 @@ from gateway.observations.formats.timestamps import (
 from gateway.observations.formats.units import stated_unit
 from gateway.observations.formats.values import has_failed, is_time_name, scalar, unit_field
 from gateway.observations.readings import CANDIDATES
-from underlay.data.meaning import (
-    QUANTITIES,
-    is_one_of,
-    key_of,
-    looks_like_a_time,
-    names_a_source,
-    names_a_unit,
-    plain_names,
-    temperature_unit,
-    unit_name,
-    value_fields,
-)
-from underlay.data.tables.parsing.cells import GAP_FIELDS
+from gateway.tables.parsing.cells import GAP_FIELDS
 
 _WRAPPERS = "values fields data readings measurements"
 

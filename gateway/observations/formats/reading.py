@@ -9,8 +9,8 @@ from hashlib import blake2b
 from math import isfinite
 from typing import Any, NamedTuple
 
+from gateway.meaning import DEVICE_NAMES, base_unit, convert, is_one_of, unit_name
 from gateway.observations.formats.documents import Malformed, packed
-from underlay.data.meaning import DEVICE_NAMES, base_unit, convert, is_one_of, unit_name
 
 _SEPARATORS = str.maketrans(" /:", "_.-")
 _INVALID = re.compile(r"[^A-Za-z0-9._-]")

@@ -16,6 +16,7 @@ from urllib.parse import quote_plus, unquote_plus, unquote_to_bytes
 import cbor2
 import msgspec
 
+from gateway.meaning import key_of
 from gateway.observations.formats.batches import has_documents, is_senml
 from gateway.observations.formats.credentials import (
     HINT,
@@ -31,7 +32,6 @@ from gateway.observations.formats.credentials import (
 from gateway.observations.formats.documents import NAME_LENGTH_MAX, Malformed, check_fields, parse_json
 from gateway.observations.formats.forms import credentials_in, parse_form
 from gateway.observations.formats.senml import CBOR_BYTES_MAX, INVALID_CBOR
-from underlay.data.meaning import key_of
 
 PICTURE_STARTS = (b"\xff\xd8", b"\x89PNG")
 """A JPEG or a PNG is not searched."""

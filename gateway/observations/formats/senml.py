@@ -15,7 +15,7 @@ from gateway.observations.formats.credentials import is_credential_name, masked_
 from gateway.observations.formats.documents import Malformed, check_fields, check_length, converted
 from gateway.observations.formats.reading import Reading
 from gateway.observations.formats.values import has_failed
-from underlay.data.tables.parsing.cells import GAP_FIELDS
+from gateway.tables.parsing.cells import GAP_FIELDS
 
 CBOR_BYTES_MAX = 64 * 1024
 """CBOR has numbers of any length, and converting them takes quadratic time."""

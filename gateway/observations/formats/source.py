@@ -11,6 +11,7 @@ from typing import Any, Literal
 import msgspec
 
 from edge.mqtt.messages import topic_matches
+from gateway.meaning import is_one_of, key_of
 from gateway.observations.formats.bare_values import check_is_no_picture
 from gateway.observations.formats.credentials import MASK, is_credential_name, is_credential_topic, masked
 from gateway.observations.formats.dialects import DIALECTS, Dialect
@@ -40,9 +41,8 @@ from gateway.observations.formats.units import with_stated_units
 from gateway.observations.formats.values import has_failed, is_quantity, scalar
 from gateway.observations.readings import JPEG_START, event_payload
 from gateway.observations.validation import KIND
-from underlay.data.meaning import is_one_of, key_of
-from underlay.data.tables.parsing.cells import GAP_FIELDS
-from underlay.data.times import zone_of
+from gateway.tables.parsing.cells import GAP_FIELDS
+from gateway.times import zone_of
 from underlay.errors import InputError
 
 MESSAGE_BYTES_MAX = 64 * 1024

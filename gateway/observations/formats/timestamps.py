@@ -7,11 +7,11 @@ from contextlib import suppress
 from datetime import UTC, datetime
 from typing import Any, NamedTuple
 
+from gateway.meaning import key_of
 from gateway.observations.formats.documents import Malformed
 from gateway.observations.formats.values import is_time_name, scalar, time_rank, times_in, unix_s_of, zoned_s
 from gateway.observations.times import UNIX_S_MIN
-from underlay.data.meaning import key_of
-from underlay.data.times import parse_iso, zone_of
+from gateway.times import parse_iso, zone_of
 
 ARRIVAL = "arrival"
 """As a source's `time`, this dates every reading by its arrival."""

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from gateway.meaning import UNIT_NAMES, base_unit, is_one_of, key_of, unit_name
 from gateway.observations.formats.reading import Reading
 from gateway.observations.formats.values import scalar, unit_field
-from underlay.data.meaning import UNIT_NAMES, base_unit, is_one_of, key_of, unit_name
 
 
 def with_stated_units(

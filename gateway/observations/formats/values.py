@@ -9,10 +9,7 @@ from functools import lru_cache
 from math import isfinite
 from typing import Any
 
-from gateway.observations.readings import NOT_FINITE
-from gateway.observations.times import UNIX_S_MIN
-from gateway.observations.validation import EVENT_S_MAX
-from underlay.data.meaning import (
+from gateway.meaning import (
     QUANTITIES,
     TIME_NAMES,
     UNIT_NAMES,
@@ -22,9 +19,12 @@ from underlay.data.meaning import (
     key_of,
     unit_name,
 )
-from underlay.data.tables.columns.column_types import is_identifier, type_of
-from underlay.data.tables.parsing.cells import is_marker
-from underlay.data.times import parse_iso
+from gateway.observations.readings import NOT_FINITE
+from gateway.observations.times import UNIX_S_MIN
+from gateway.observations.validation import EVENT_S_MAX
+from gateway.tables.columns.column_types import is_identifier, type_of
+from gateway.tables.parsing.cells import is_marker
+from gateway.times import parse_iso
 
 _TIME_NAME = re.compile(
     r"(meta|metadata|header)?"

@@ -10,7 +10,7 @@ from __future__ import annotations
 from datetime import UTC, datetime
 
 from gateway.service.admin.deletion import Preview
-from underlay.data.times import parse_bound, parse_deletion_bound
+from gateway.times import parse_bound, parse_deletion_bound
 from underlay.errors import InputError
 
 _END_OF_1970_S = datetime(1971, 1, 1, tzinfo=UTC).timestamp()

@@ -17,9 +17,9 @@ from msgspec.structs import asdict, replace
 
 from gateway.storage.import_records.tables import ImportedTable, merged
 from gateway.storage.script import ROUTE_BY_KEY, Script, read_range
+from gateway.tables.checking.dated_gaps import Run
+from gateway.tables.options import TableOptions
 from kv.transactions import Transaction
-from underlay.data.tables.checking.dated_gaps import Run
-from underlay.data.tables.options import TableOptions
 from underlay.messages import Message
 
 ROUTE = "/api/v1/imports"

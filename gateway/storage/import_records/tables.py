@@ -17,11 +17,11 @@ from zlib import crc32
 import msgspec
 from msgspec.structs import replace
 
+from gateway.meaning import base_unit, convert, unit_name
 from gateway.observations.formats.reading import CELSIUS_DIGITS, kind_name
 from gateway.observations.formats.values import unit_of
-from underlay.data.meaning import base_unit, convert, unit_name
-from underlay.data.tables.layout import Field, Layout
-from underlay.data.tables.options import TableOptions
+from gateway.tables.layout import Field, Layout
+from gateway.tables.options import TableOptions
 
 REMAINDER_KIND = "_row"
 """No device can send this kind."""

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from gateway.mapreduce.inputs.splits import plan_inputs
+from gateway.tables.ambiguity import Ambiguous
 from tests.launcher import invoke
-from underlay.data.tables.ambiguity import Ambiguous
 
 pytestmark = pytest.mark.integration
 

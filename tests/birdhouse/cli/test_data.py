@@ -7,11 +7,11 @@ from pathlib import Path
 import pytest
 
 from gateway.mapreduce.api import job_runs
+from gateway.tables.options import TableOptions
+from tests.gateway.tables.diagnosed import text_of
 from tests.launcher import invoke
-from tests.underlay.data.diagnosed import text_of
 from topologies.planning.sensing.replays import load_replay
 from topologies.spec.model import SensorSettings
-from underlay.data.tables.options import TableOptions
 from underlay.errors import InputError
 
 pytestmark = pytest.mark.integration
@@ -71,7 +71,7 @@ def test_look_decodes_the_payloads_of_a_gateway_export():
 
 def test_flags_override_the_options_of_a_job_file():
     Path("low.py").write_text(
-        "from underlay.data.tables.options import TableOptions\nfrom gateway.mapreduce import Job\n"
+        "from gateway.tables.options import TableOptions\nfrom gateway.mapreduce import Job\n"
         "table = TableOptions(columns={'air': 'Außen'}, missing=[-999], device='a')\n"
         "job = Job(lambda r: [(r.device + r.kind, r.value)], lambda _, values: min(values), table=table)\n"
     )

@@ -9,11 +9,11 @@ from birdhouse import TableOptions
 from gateway.mapreduce.api.job_runs import run, source_of
 from gateway.mapreduce.api.job_sql import run_sql
 from gateway.mapreduce.output.copies import COUNT_ALL, COUNT_ONCE
+from gateway.tables.ambiguity import Ambiguous
+from gateway.tables.checking.time_spans import span_of
+from gateway.tables.series import layout_of
+from tests.gateway.tables.workbooks import csv_file, day_file, table
 from tests.launcher import invoke
-from tests.underlay.data.workbooks import csv_file, day_file, table
-from underlay.data.tables.ambiguity import Ambiguous
-from underlay.data.tables.checking.time_spans import span_of
-from underlay.data.tables.series import layout_of
 
 pytestmark = pytest.mark.smoke
 

@@ -10,9 +10,9 @@ import pytest
 from birdhouse import TableOptions
 from gateway.mapreduce.api.job_runs import run, source_of
 from gateway.mapreduce.api.job_sql import run_sql
+from gateway.tables import rules
+from gateway.tables.causes import once_per_cause
 from tests.launcher import invoke
-from underlay.data import rules
-from underlay.data.tables.causes import once_per_cause
 from underlay.errors import InputError
 
 pytestmark = pytest.mark.integration

@@ -8,11 +8,11 @@ import pytest
 from birdhouse import TableOptions
 from gateway.mapreduce.api.job_runs import run, source_of
 from gateway.mapreduce.api.job_sql import run_sql
+from gateway.tables.ambiguity import Ambiguous
+from gateway.tables.opening.locations import input_path, pinned_name
+from gateway.tables.opening.sheet_paths import sheet_of, sheet_path
+from tests.gateway.tables.workbooks import HEADINGS, NOTES, of_box, rows, table, workbook
 from tests.launcher import invoke
-from tests.underlay.data.workbooks import HEADINGS, NOTES, of_box, rows, table, workbook
-from underlay.data.tables.ambiguity import Ambiguous
-from underlay.data.tables.opening.locations import input_path, pinned_name
-from underlay.data.tables.opening.sheet_paths import sheet_of, sheet_path
 from underlay.errors import InputError
 
 pytestmark = pytest.mark.smoke

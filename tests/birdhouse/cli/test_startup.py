@@ -19,7 +19,7 @@ ROOT = Path(__file__).parents[3]
 LIBRARIES = {"aiocoap", "asyncio", "distributed", "dns", "duckdb", "fastapi", "jinja2", "matplotlib"}
 LIBRARIES |= {"mininet", "networkx", "paho", "rocksdict", "scapy"}
 OPTIONAL_PARTS = {"gateway.mapreduce.compute.tasks", "gateway.node", "kv.machine", "topologies.studies"}
-OPTIONAL_PARTS |= {"topologies.spec.files.formats", "underlay.data.tables.parsing.rows"}
+OPTIONAL_PARTS |= {"topologies.spec.files.formats", "gateway.tables.parsing.rows"}
 COMMANDS = [
     # The command, and what else it does not need.
     ("check small.toml", {"numpy", "topologies.metrics", "underlay.simulation"}),

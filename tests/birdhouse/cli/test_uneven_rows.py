@@ -5,9 +5,9 @@ from pathlib import Path
 import pytest
 
 from gateway.mapreduce.compute import input_size
+from gateway.tables.detecting.row_widths import longer_widths
 from tests.birdhouse.cli.table_readers import COUNT_JOB, READERS, count_in, read
 from tests.launcher import invoke
-from underlay.data.tables.detecting.row_widths import longer_widths
 
 pytestmark = pytest.mark.integration
 

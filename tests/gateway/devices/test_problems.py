@@ -16,9 +16,9 @@ from gateway.messages import DeadLetters, Devices, Offered, Subject, TimeRange
 from gateway.observations.formats.documents import Malformed
 from gateway.observations.formats.source import ESPHOME, READY_MADE, Source
 from gateway.observations.readings import JPEG_START
+from gateway.tables.parsing.cells import GAP_FIELDS
 from tests.gateway.alert_site import AFTER_S, LONG_S, Site
 from tests.gateway.scene import ToGateway
-from underlay.data.tables.parsing.cells import GAP_FIELDS
 
 TOPIC = "birdhouse/nest/temperature"
 

@@ -8,7 +8,7 @@ import pytest
 from gateway.mapreduce.api import job_runs, job_sql
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.model.job import JobSource
-from underlay.data.tables.options import TableOptions
+from gateway.tables.options import TableOptions
 from underlay.errors import BirdhouseError
 
 IMPORT = "from gateway.mapreduce import *\n"

@@ -7,9 +7,9 @@ import pytest
 
 from gateway.mapreduce import Count, Observations
 from gateway.mapreduce.api.job_runs import Outcome, run, source_of
+from gateway.tables.ambiguity import Ambiguous
+from gateway.tables.options import TableOptions
 from tests.gateway.mapreduce.scene import Scene, observations
-from underlay.data.tables.ambiguity import Ambiguous
-from underlay.data.tables.options import TableOptions
 from underlay.errors import InputError
 
 pytestmark = pytest.mark.integration

@@ -9,10 +9,10 @@ from gateway.imports.client.checking import InputFiles
 from gateway.mapreduce import JobSource
 from gateway.mapreduce.api.job_runs import run, source_of
 from gateway.mapreduce.executors.local import run_local
+from gateway.tables.ambiguity import Ambiguous
+from gateway.tables.options import TableOptions
 from tests.gateway.imports.client.pipeline import read_and_sort
 from tests.gateway.mapreduce.downloads import MAPPER, SUM, job, json_lines, sql, table, write
-from underlay.data.tables.ambiguity import Ambiguous
-from underlay.data.tables.options import TableOptions
 from underlay.errors import InputError
 
 pytestmark = pytest.mark.integration

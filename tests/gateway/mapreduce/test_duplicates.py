@@ -23,10 +23,10 @@ from gateway.mapreduce.engine.messages import Submit
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.inputs.splits import ExpectedInput, Selection, plan_inputs
 from gateway.mapreduce.jobs import ready_made
+from gateway.tables.ambiguity import Ambiguous
+from gateway.tables.columns.views import Wanted
+from gateway.tables.options import TableOptions
 from tests.gateway.mapreduce.scene import IMPORT, Scene
-from underlay.data.tables.ambiguity import Ambiguous
-from underlay.data.tables.columns.views import Wanted
-from underlay.data.tables.options import TableOptions
 
 START_S = 1_717_200_000
 LONG, WIDE = ("device", "t_event", "kind", "value"), ("device", "t_event", "rain", "wind")

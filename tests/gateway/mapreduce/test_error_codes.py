@@ -13,15 +13,15 @@ from gateway.mapreduce.compute import input_size
 from gateway.mapreduce.compute.stored_series import StoredSeries
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.model.job import JobSource, with_table
+from gateway.tables.ambiguity import Ambiguous
+from gateway.tables.checking.code_search import matching_lines
+from gateway.tables.checking.profile import SENTINELS
+from gateway.tables.options import TableOptions
+from gateway.tables.schema_saving import common_schema
+from gateway.tables.selection import layouts_for
+from gateway.tables.series import layout_of
 from tests.gateway.imports.client.list_store import Store, answer, written
 from tests.gateway.mapreduce.scene import IMPORT
-from underlay.data.tables.ambiguity import Ambiguous
-from underlay.data.tables.checking.code_search import matching_lines
-from underlay.data.tables.checking.profile import SENTINELS
-from underlay.data.tables.options import TableOptions
-from underlay.data.tables.schema_saving import common_schema
-from underlay.data.tables.selection import layouts_for
-from underlay.data.tables.series import layout_of
 from underlay.errors import InputError
 
 pytestmark = pytest.mark.integration

@@ -4,8 +4,8 @@ import pytest
 
 from gateway.mapreduce.api import job_runs
 from gateway.mapreduce.executors.local import run_local
-from underlay.data.tables.options import TableOptions
-from underlay.data.tables.series import layout_of
+from gateway.tables.options import TableOptions
+from gateway.tables.series import layout_of
 
 pytestmark = pytest.mark.integration
 

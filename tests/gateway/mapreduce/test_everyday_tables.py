@@ -7,10 +7,10 @@ import pytest
 from gateway.mapreduce.api import job_runs
 from gateway.mapreduce.compute import input_size
 from gateway.mapreduce.model.job import with_table
-from underlay.data.tables.ambiguity import Ambiguous
-from underlay.data.tables.detecting.styles import grouped
-from underlay.data.tables.opening.blocks import BLOCK_BYTES
-from underlay.data.tables.options import TableOptions
+from gateway.tables.ambiguity import Ambiguous
+from gateway.tables.detecting.styles import grouped
+from gateway.tables.opening.blocks import BLOCK_BYTES
+from gateway.tables.options import TableOptions
 
 pytestmark = pytest.mark.integration
 

@@ -10,13 +10,13 @@ from gateway.mapreduce.compute import input_size
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.output.diagnosis import diagnose
+from gateway.tables.ambiguity import Ambiguous
+from gateway.tables.opening.blocks import blocks
+from gateway.tables.options import TableOptions
+from gateway.tables.parsing.rows import Reading, readings
+from gateway.tables.schema_saving import common_schema, for_later_files
+from gateway.tables.series import layout_of
 from tests.gateway.imports.client.pipeline import read_and_sort
-from underlay.data.tables.ambiguity import Ambiguous
-from underlay.data.tables.opening.blocks import blocks
-from underlay.data.tables.options import TableOptions
-from underlay.data.tables.parsing.rows import Reading, readings
-from underlay.data.tables.schema_saving import common_schema, for_later_files
-from underlay.data.tables.series import layout_of
 
 pytestmark = pytest.mark.integration
 

@@ -11,11 +11,11 @@ from gateway.mapreduce import Observations, Sum
 from gateway.mapreduce.api import job_runs
 from gateway.mapreduce.api.job_sql import run_sql
 from gateway.mapreduce.compute import input_size
-from underlay.data.tables.ambiguity import Ambiguous
-from underlay.data.tables.detecting.time_zones import zones_in
-from underlay.data.tables.options import TableOptions
-from underlay.data.tables.schema_saving import common_schema
-from underlay.data.tables.series import layout_of
+from gateway.tables.ambiguity import Ambiguous
+from gateway.tables.detecting.time_zones import zones_in
+from gateway.tables.options import TableOptions
+from gateway.tables.schema_saving import common_schema
+from gateway.tables.series import layout_of
 
 pytestmark = pytest.mark.smoke
 

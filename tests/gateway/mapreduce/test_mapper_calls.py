@@ -9,9 +9,9 @@ from gateway.mapreduce.api.job_runs import run
 from gateway.mapreduce.inputs.splits import BadFile
 from gateway.mapreduce.loading.objects import object_source
 from gateway.mapreduce.model.job import with_table
+from gateway.tables.options import TableOptions
 from tests.gateway.mapreduce import table_jobs
 from tests.gateway.mapreduce.exports import export
-from underlay.data.tables.options import TableOptions
 
 pytestmark = pytest.mark.integration
 

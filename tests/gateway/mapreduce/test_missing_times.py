@@ -3,9 +3,9 @@
 import pytest
 
 from gateway.mapreduce.compute import input_size
+from gateway.tables.options import TableOptions
+from gateway.tables.series import layout_of
 from tests.gateway.mapreduce.table_jobs import run, totals
-from underlay.data.tables.options import TableOptions
-from underlay.data.tables.series import layout_of
 from underlay.errors import InputError
 
 pytestmark = pytest.mark.integration

@@ -14,8 +14,8 @@ from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.executors.on_dask import run_on_dask
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.loading.job_loading import load
+from gateway.tables.opening import containers
 from tests.gateway.mapreduce.scene import IMPORT
-from underlay.data.tables.opening import containers
 from underlay.support.pool import dask_client
 
 pytestmark = pytest.mark.integration

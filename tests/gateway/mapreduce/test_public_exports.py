@@ -3,10 +3,10 @@
 import pytest
 
 from birdhouse import query
-from underlay.data.tables.columns.views import Wanted, view
-from underlay.data.tables.options import TableOptions
-from underlay.data.tables.selection import layouts_for
-from underlay.data.tables.series import layout_of, summary
+from gateway.tables.columns.views import Wanted, view
+from gateway.tables.options import TableOptions
+from gateway.tables.selection import layouts_for
+from gateway.tables.series import layout_of, summary
 
 
 def table(folder, *lines):

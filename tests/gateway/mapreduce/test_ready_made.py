@@ -14,7 +14,7 @@ from gateway.mapreduce.executors.on_dask import run_on_dask
 from gateway.mapreduce.inputs.splits import ExpectedInput, Selection, split_files
 from gateway.mapreduce.jobs import names, ready_made
 from gateway.mapreduce.model.job import with_table
-from underlay.data.tables.options import TableOptions
+from gateway.tables.options import TableOptions
 from underlay.support.pool import LOCAL_SCHEDULER
 
 pytestmark = pytest.mark.integration

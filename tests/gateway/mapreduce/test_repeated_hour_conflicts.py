@@ -2,9 +2,9 @@
 
 import pytest
 
+from gateway.tables.ambiguity import Ambiguous
+from gateway.tables.options import TableOptions
 from tests.gateway.mapreduce.table_jobs import run, totals
-from underlay.data.tables.ambiguity import Ambiguous
-from underlay.data.tables.options import TableOptions
 
 pytestmark = pytest.mark.integration
 

@@ -9,12 +9,12 @@ from gateway.mapreduce.api.job_runs import source_of
 from gateway.mapreduce.compute import findings, input_size
 from gateway.mapreduce.duplicates import planning
 from gateway.mapreduce.executors.local import run_local
+from gateway.tables.ambiguity import Ambiguous
+from gateway.tables.options import TableOptions
+from gateway.tables.series import meanings_of
 from tests.gateway.imports.client.list_store import Store, answer
 from tests.gateway.mapreduce.downloads import MAPPER, SUM, job, json_lines, sql, table, write
 from tests.gateway.mapreduce.scene import Scene
-from underlay.data.tables.ambiguity import Ambiguous
-from underlay.data.tables.options import TableOptions
-from underlay.data.tables.series import meanings_of
 from underlay.errors import InputError
 
 pytestmark = pytest.mark.integration

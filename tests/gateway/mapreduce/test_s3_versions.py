@@ -12,9 +12,9 @@ from gateway.mapreduce import JobFailed
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.inputs.splits import plan_inputs
 from gateway.mapreduce.jobs import ready_made
+from gateway.tables.opening import s3
+from gateway.tables.opening.locations import input_files
 from tests.s3_server import use_only
-from underlay.data.tables.opening import s3
-from underlay.data.tables.opening.locations import input_files
 from underlay.errors import InputError
 
 pytestmark = pytest.mark.integration

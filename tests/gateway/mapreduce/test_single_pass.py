@@ -5,11 +5,11 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from msgspec.structs import replace
 
-from underlay.data.tables.checking import code_verdicts
-from underlay.data.tables.checking.code_verdicts import with_codes
-from underlay.data.tables.detecting.time_zones import zones_in
-from underlay.data.tables.options import TableOptions
-from underlay.data.tables.series import layout_of
+from gateway.tables.checking import code_verdicts
+from gateway.tables.checking.code_verdicts import with_codes
+from gateway.tables.detecting.time_zones import zones_in
+from gateway.tables.options import TableOptions
+from gateway.tables.series import layout_of
 
 pytestmark = pytest.mark.integration
 

@@ -9,8 +9,8 @@ import birdhouse
 from gateway.mapreduce.api.job_outputs import write
 from gateway.mapreduce.api.job_sql import run_sql
 from gateway.mapreduce.sql import result_rows
+from gateway.tables.options import TableOptions
 from tests.launcher import invoke
-from underlay.data.tables.options import TableOptions
 
 NUMBERS = [
     ("9007199254740993", "decimal(38,0)", int),

@@ -14,11 +14,11 @@ from gateway.mapreduce.columnar import scan, summary
 from gateway.mapreduce.columnar.cells import Cells
 from gateway.mapreduce.columnar.times import clock_of
 from gateway.mapreduce.sql import exported_parts, kept_rows, readings
-from underlay.data.database import connect
-from underlay.data.tables.layout import Layout
-from underlay.data.tables.opening import blocks
-from underlay.data.tables.options import TableOptions
-from underlay.data.tables.parsing.times import time_parser
+from gateway.tables.database import connect
+from gateway.tables.layout import Layout
+from gateway.tables.opening import blocks
+from gateway.tables.options import TableOptions
+from gateway.tables.parsing.times import time_parser
 from underlay.errors import InputError
 
 pytestmark = pytest.mark.smoke

@@ -20,8 +20,8 @@ from gateway.mapreduce.output.parquet import quoted
 from gateway.mapreduce.output.results import Table, iso_time
 from gateway.mapreduce.sql import result_rows
 from gateway.mapreduce.sql.cell_table import CellTable
+from gateway.tables.options import TableOptions
 from tests.launcher import invoke
-from underlay.data.tables.options import TableOptions
 from underlay.errors import InputError
 
 FLAT = """i, i::ubigint "a""b", if(i = 19, 1::hugeint << 80, nullif(i, 3)), pow(100, i - 10), i % 2 = 0,

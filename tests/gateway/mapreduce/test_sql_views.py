@@ -6,8 +6,8 @@ import pytest
 
 import birdhouse
 from gateway.mapreduce.api import job_sql
-from underlay.data.tables.ambiguity import Ambiguous
-from underlay.data.tables.options import TableOptions
+from gateway.tables.ambiguity import Ambiguous
+from gateway.tables.options import TableOptions
 from underlay.errors import InputError
 
 SONGS = """Date;Time;Com_Name;Confidence;Lat;Tag

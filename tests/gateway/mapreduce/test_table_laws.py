@@ -16,8 +16,8 @@ from hypothesis import strategies as st
 
 from gateway.mapreduce.api import job_sql
 from gateway.mapreduce.jobs.resample import METHODS, TIME_WEIGHTED
+from gateway.tables.options import TableOptions
 from tests.gateway.mapreduce.table_jobs import run
-from underlay.data.tables.options import TableOptions
 
 MIDNIGHT = datetime(2025, 6, 1, tzinfo=UTC)
 ZONES = (UTC, timezone(timedelta(hours=10)), timezone(-timedelta(hours=3, minutes=30)))

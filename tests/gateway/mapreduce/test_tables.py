@@ -12,10 +12,10 @@ from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.executors.on_dask import run_on_dask
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.model.job import with_table
+from gateway.tables.options import TableOptions
 from tests.gateway.mapreduce.scene import Scene
-from tests.underlay.data.diagnosed import text_of
-from tests.underlay.data.forms import PLAIN, RIGHT, json_list, parquet, workbook
-from underlay.data.tables.options import TableOptions
+from tests.gateway.tables.diagnosed import text_of
+from tests.gateway.tables.forms import PLAIN, RIGHT, json_list, parquet, workbook
 from underlay.errors import InputError
 
 pytestmark = pytest.mark.integration

@@ -10,8 +10,8 @@ from itertools import permutations
 import pytest
 
 from gateway.mapreduce.api import job_runs, job_sql
-from underlay.data.tables.ambiguity import Ambiguous
-from underlay.data.tables.options import TableOptions
+from gateway.tables.ambiguity import Ambiguous
+from gateway.tables.options import TableOptions
 
 pytestmark = pytest.mark.integration
 

@@ -21,10 +21,10 @@ from gateway.mapreduce.engine.worker import WorkerConfig
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.executors.on_dask import run_on_dask
 from gateway.mapreduce.jobs import ready_made
+from gateway.tables.options import TableOptions
 from tests.gateway.mapreduce.exports import MAY_S, export
 from tests.gateway.mapreduce.scene import IMPORT, Scene
 from tests.launcher import invoke
-from underlay.data.tables.options import TableOptions
 from underlay.errors import InputError
 from underlay.faults import Crash, Restart
 from underlay.support.pool import LOCAL_SCHEDULER

@@ -4,7 +4,7 @@ import pytest
 
 from gateway.mapreduce.api import job_runs, job_sql
 from gateway.observations.validation import UNNUMBERED
-from underlay.data.tables.options import TableOptions
+from gateway.tables.options import TableOptions
 
 pytestmark = pytest.mark.integration
 

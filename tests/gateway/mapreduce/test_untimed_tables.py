@@ -5,7 +5,7 @@ import pytest
 from gateway.mapreduce.api.job_sql import run_sql
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.jobs import ready_made
-from underlay.data.tables.options import TableOptions
+from gateway.tables.options import TableOptions
 
 pytestmark = pytest.mark.integration
 

@@ -8,10 +8,10 @@ import pytest
 from gateway.mapreduce import JobFailed
 from gateway.mapreduce.api import job_sql
 from gateway.mapreduce.compute import input_size
+from gateway.tables.ambiguity import Ambiguous
+from gateway.tables.options import TableOptions
 from tests.gateway.mapreduce.table_jobs import run, totals
 from topologies.rules import check_codes
-from underlay.data.tables.ambiguity import Ambiguous
-from underlay.data.tables.options import TableOptions
 from underlay.errors import InputError
 
 pytestmark = pytest.mark.integration

@@ -11,7 +11,7 @@ from gateway.mapreduce import TableOptions
 from gateway.mapreduce.api.job_frames import pandas_frame
 from gateway.mapreduce.api.job_sql import run_sql
 from gateway.mapreduce.sql import zone_rules
-from underlay.data.times import zone_of
+from gateway.times import zone_of
 from underlay.errors import InputError
 
 

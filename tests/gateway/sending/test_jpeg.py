@@ -8,9 +8,9 @@ from PIL import Image
 from PIL.ExifTags import IFD, Base
 
 from gateway.sending.jpeg import is_complete, taken_s
+from gateway.times import zone_of
 from tests.gateway.observations.formats.decoding import NOON
 from tests.gateway.observations.formats.exif_pictures import taken_at
-from underlay.data.times import zone_of
 
 
 @pytest.mark.parametrize("options", [{}, {"progressive": True}, {"restart_marker_blocks": 1}])

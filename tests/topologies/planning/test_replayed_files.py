@@ -3,11 +3,11 @@
 import pytest
 
 import birdhouse
+from gateway.tables import replaying
 from topologies.planning.sensing.replays import load_replay
 from topologies.running import stage_display
 from topologies.running.comparison import plan_comparison
 from topologies.spec.model import SensorSettings
-from underlay.data.tables import replaying
 from underlay.errors import InputError
 from underlay.support.stages import Stage, listening
 

@@ -8,13 +8,13 @@ from zipfile import ZipFile
 
 import pytest
 
+from gateway.tables.detecting.sniffing import outline
+from gateway.tables.options import TableOptions
 from topologies.calibration.api import read_log
 from topologies.network.motion.files import read_tracks
 from topologies.network.motion.sites import Use
 from topologies.spec.files.formats import read_file
 from topologies.spec.files.sites.records import PositionOptions
-from underlay.data.tables.detecting.sniffing import outline
-from underlay.data.tables.options import TableOptions
 from underlay.support.text import encoding_of
 
 

@@ -30,6 +30,7 @@ from dataclasses import replace
 from itertools import pairwise
 from typing import NamedTuple
 
+from gateway.tables.parsing.times import time_parser
 from topologies.network.motion.recording import Recording
 from topologies.spec.files.sites.coordinates import to_degrees
 from topologies.spec.files.sites.gpx import line_through
@@ -37,7 +38,6 @@ from topologies.spec.files.sites.identifiers import usual_name
 from topologies.spec.files.sites.model import SiteGraph
 from topologies.spec.files.sites.points import crs_of, points_of
 from topologies.spec.files.sites.records import Line, PositionOptions, Records
-from underlay.data.tables.parsing.times import time_parser
 
 
 class Use(NamedTuple):

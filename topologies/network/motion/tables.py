@@ -1,6 +1,6 @@
 """Reads tracks from a table. A table without times is read as a list of fixed positions.
 
-`underlay.data.tables` finds and parses the times.
+`gateway.tables` finds and parses the times.
 """
 
 from __future__ import annotations
@@ -13,6 +13,16 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from gateway.meaning import DEVICE_NAMES
+from gateway.tables.columns.headings import heading_of
+from gateway.tables.columns.time_columns import NoTimeColumn
+from gateway.tables.detecting.detection import sniff
+from gateway.tables.detecting.sniffing import device_of_file
+from gateway.tables.layout import Layout
+from gateway.tables.opening.blocks import blocks
+from gateway.tables.options import TableOptions
+from gateway.tables.parsing.rows import readings
+from gateway.tables.parsing.times import PER_SECOND
 from topologies.network.motion.recording import Recording
 from topologies.network.motion.sites import Use, recording_of
 from topologies.spec.files.sites.columns import (
@@ -27,23 +37,13 @@ from topologies.spec.files.sites.coordinates import in_unit_of, is_south_or_west
 from topologies.spec.files.sites.records import PositionOptions
 from topologies.spec.files.sites.table import below_units, read_table, rows_of, table_layout
 from topologies.spec.limits import DEVICES_MAX
-from underlay.data.meaning import DEVICE_NAMES
-from underlay.data.tables.columns.headings import heading_of
-from underlay.data.tables.columns.time_columns import NoTimeColumn
-from underlay.data.tables.detecting.detection import sniff
-from underlay.data.tables.detecting.sniffing import device_of_file
-from underlay.data.tables.layout import Layout
-from underlay.data.tables.opening.blocks import blocks
-from underlay.data.tables.options import TableOptions
-from underlay.data.tables.parsing.rows import readings
-from underlay.data.tables.parsing.times import PER_SECOND
 from underlay.errors import InputError, unknown
 
 _SPELLINGS = {
     "time": "t ts times timems tms seconds sec secondselapsed elapsed timestep timesteptime",
     "device": "device deviceid node nodeid vehicleid vehicle trackid track individuallocalidentifier",
 }
-"""The headings of each role, without case, punctuation and units. `underlay.data.tables` knows more."""
+"""The headings of each role, without case, punctuation and units. `gateway.tables` knows more."""
 _ROLES = ("time", "device", "x", "y", "lat", "lon", "altitude")
 _PLACES = ("room", "site", "location", "channel")
 """Headings of columns whose value can change while one device moves."""

@@ -9,6 +9,8 @@ from operator import itemgetter
 from pathlib import Path
 from string import ascii_lowercase, digits
 
+from gateway.tables.options import TableOptions, as_spec_keys
+from gateway.tables.parsing.cells import name_of
 from topologies.network.motion.placement import Placement
 from topologies.network.motion.recording import Recording
 from topologies.network.roles import Roles
@@ -21,8 +23,6 @@ from topologies.spec.limits import check_waypoints
 from topologies.spec.model import DeviceSettings, Spec
 from topologies.spec.shapes import Geometric
 from topologies.spec.tables.motion import TrackSettings
-from underlay.data.tables.options import TableOptions, as_spec_keys
-from underlay.data.tables.parsing.cells import name_of
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError, unknown
 from underlay.network import seeded

@@ -13,23 +13,23 @@ import msgspec
 from msgspec.structs import replace
 
 from edge.sensors.recordings import RecordedSeries
+from gateway.meaning import STATES
 from gateway.observations.validation import EVENT_S_MAX
+from gateway.tables.layout import Code, Layout
+from gateway.tables.options import TableOptions, as_spec_keys
+from gateway.tables.rules import DATA_SKIPPED
 from topologies.planning.sensing.table_recording import TableRecording
 from topologies.rules.workloads import SENSOR_UNITS_DIFFER
 from topologies.spec.model import SensorSettings
 from topologies.spec.validation.sensor_rules import plain_name
-from underlay.data.meaning import STATES
-from underlay.data.rules import DATA_SKIPPED
-from underlay.data.tables.layout import Code, Layout
-from underlay.data.tables.options import TableOptions, as_spec_keys
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError, unknown
 from underlay.support.stages import announce
 from underlay.wording import counted
 
 if TYPE_CHECKING:
-    from underlay.data.tables.replaying import ReplayedTable
-    from underlay.data.tables.survey import Series, Survey
+    from gateway.tables.replaying import ReplayedTable
+    from gateway.tables.survey import Series, Survey
 
 _KIND_LENGTH_MAX = 32
 _SEVERAL_VALUES = re.compile(r"value=([^=]*\+|.*,\s*value=)")
@@ -86,7 +86,7 @@ class Replay(msgspec.Struct, frozen=True):
 
 def load_replay(sensor: SensorSettings, key: str, folder: Path) -> Replay:
     """Read a sensor's file, whose name is relative to `folder`. Raises InputError for `key`."""
-    from underlay.data.tables.schema import embedded
+    from gateway.tables.schema import embedded
 
     path = (folder / Path(sensor.file or "").expanduser()).absolute()
     options = (sensor.table or TableOptions()).updated(TableOptions(columns=sensor.columns or ""))
@@ -141,7 +141,7 @@ def unit_diagnostics(
 @lru_cache(maxsize=256)
 def _replay(packed: bytes, file: str, table: ReplayedTable) -> Replay:
     """Check a packed recording, once for all architectures and seeds. A changed file has a new `table`."""
-    from underlay.data.tables.checking.units import units_in
+    from gateway.tables.checking.units import units_in
 
     recording = msgspec.msgpack.decode(packed, type=TableRecording)
     path = Path(recording.path)
@@ -162,8 +162,8 @@ def _replay(packed: bytes, file: str, table: ReplayedTable) -> Replay:
     selected = _selected(contents, wanted)
     unasked = _unasked_states(selected, states, recording.options)
     replayed_kinds = {one_series.kind for _, one_series in selected}
-    from underlay.data.tables.checking.doubtful_codes import about_codes, ask_about_codes
-    from underlay.data.tables.parsing.error_codes import kind_of
+    from gateway.tables.checking.doubtful_codes import about_codes, ask_about_codes
+    from gateway.tables.parsing.error_codes import kind_of
 
     def is_replayed(layout: Layout, code: Code) -> bool:
         return kind_of(layout, code) in replayed_kinds

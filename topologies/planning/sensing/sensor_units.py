@@ -7,9 +7,9 @@ from collections.abc import Mapping
 
 from msgspec.structs import replace
 
+from gateway.meaning import base_unit, common_unit
 from topologies.planning.sensing.replays import Replay
 from topologies.spec.model import Spec
-from underlay.data.meaning import base_unit, common_unit
 
 
 def with_common_units(spec: Spec, replays: Mapping[int, Replay]) -> dict[int, Replay]:

@@ -9,11 +9,11 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from edge.sensors.recordings import Points, Recording
-from underlay.data.meaning import convert
-from underlay.data.tables.options import TableOptions
+from gateway.meaning import convert
+from gateway.tables.options import TableOptions
 
 if TYPE_CHECKING:
-    from underlay.data.tables.replaying import ReplayedTable
+    from gateway.tables.replaying import ReplayedTable
 
 
 class TableRecording(msgspec.Struct, Recording, frozen=True):
@@ -27,7 +27,7 @@ class TableRecording(msgspec.Struct, Recording, frozen=True):
 
     def table(self) -> ReplayedTable:
         """The table as it is now. It stays the same object while the file is unchanged. Raises InputError."""
-        from underlay.data.tables.replaying import file_version  # imports numpy
+        from gateway.tables.replaying import file_version  # imports numpy
 
         return _table(msgspec.msgpack.encode(self), file_version(Path(self.path)))
 
@@ -45,7 +45,7 @@ def decode_recording(_: type, fields: object) -> TableRecording:
 
 @lru_cache(maxsize=256)
 def _table(packed: bytes, version: tuple[int, int] | None) -> ReplayedTable:
-    from underlay.data.tables.replaying import ReplayedTable  # imports numpy
+    from gateway.tables.replaying import ReplayedTable  # imports numpy
 
     recording = msgspec.msgpack.decode(packed, type=TableRecording)
     return ReplayedTable(Path(recording.path), recording.options, recording.wanted_kind, recording.column)

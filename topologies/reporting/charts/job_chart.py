@@ -22,6 +22,7 @@ from typing import TYPE_CHECKING, Literal
 
 from edge.sensors.datasets import SENSOR_UNITS
 from gateway.mapreduce.output.results import Table
+from gateway.times import zone_of
 from topologies.job_results import JobResult, file_name
 from topologies.reporting.charts.images import (
     PAGE_INCHES,
@@ -37,7 +38,6 @@ from topologies.reporting.charts.line_labels import LineEnd, label_ends
 from topologies.reporting.charts.overlaps import alternate_colours
 from topologies.reporting.charts.palette import GRID, INK, MARKERS, SERIES_COLOURS
 from topologies.reporting.device_labels import NO_LABELS, DeviceLabels
-from underlay.data.times import zone_of
 from underlay.support.install_hints import system_package_hint
 
 if TYPE_CHECKING:

@@ -17,7 +17,7 @@ from re import match
 from typing import Any
 
 from gateway.mapreduce.output.results import Table
-from underlay.data.times import parse_iso
+from gateway.times import parse_iso
 from underlay.errors import InputError, suggestion
 
 _RANKS = {

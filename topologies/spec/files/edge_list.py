@@ -14,14 +14,14 @@ from unicodedata import normalize
 
 from anyascii import anyascii
 
+from gateway.tables.detecting.named_header import SEPARATORS, find_header
+from gateway.tables.parsing.rows import cells_of
 from topologies.rules import specs as rules
 from topologies.spec.files.graph import FileGraph, file_error
 from topologies.spec.files.links import FILE_KEYS
 from topologies.spec.files.names import identifier, one_line
 from topologies.spec.files.quantities import Meaning, factor, meaning_of, name_has_unit
 from topologies.spec.files.survey_rows import MISSING, Survey
-from underlay.data.tables.detecting.named_header import SEPARATORS, find_header
-from underlay.data.tables.parsing.rows import cells_of
 
 _NODE = "(node|device|host|site|end|endpoint)"
 _SOURCE = re.compile(rf"(source|src|from|origin|start|sender|transmitter){_NODE}?(id|name)?")

@@ -7,6 +7,8 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from gateway.tables.options import TableOptions, as_spec_keys
+from gateway.tables.parsing.cells import QUANTITY
 from topologies.spec.files.edge_list import is_k7, names_links, read_edge_list
 from topologies.spec.files.gml import read_gml
 from topologies.spec.files.graph import KEY, FileGraph, file_error
@@ -19,8 +21,6 @@ from topologies.spec.files.sites.reading import read_sites
 from topologies.spec.files.sites.records import PositionOptions, Records
 from topologies.spec.files.sites.table import read_table, rows_of, table_layout
 from topologies.spec.text_files import TextFile, text_file, unpack
-from underlay.data.tables.options import TableOptions, as_spec_keys
-from underlay.data.tables.parsing.cells import QUANTITY
 from underlay.errors import InputError
 
 FILE_BYTES_MAX = 200_000_000

@@ -7,7 +7,7 @@ import unicodedata
 from functools import lru_cache
 from typing import NamedTuple
 
-from underlay.data.tables.parsing.cells import number_of
+from gateway.tables.parsing.cells import number_of
 from underlay.links.link import LINK_KEYS
 
 

@@ -8,9 +8,9 @@ from datetime import UTC
 from functools import cache, partial
 from typing import NamedTuple
 
+from gateway.tables.parsing.cells import number_of
+from gateway.times import parse_iso
 from topologies.spec.files.quantities import Meaning, convert, meaning_of
-from underlay.data.tables.parsing.cells import number_of
-from underlay.data.times import parse_iso
 
 MISSING = ("", "-", "na", "n/a", "#n/a", "nan", "null", "none")
 _COLUMNS = {

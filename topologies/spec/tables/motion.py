@@ -6,8 +6,8 @@ from typing import Annotated, Literal
 
 from msgspec import Meta
 
+from gateway.tables.options import TableOptions
 from topologies.spec.values import Seconds, Table
-from underlay.data.tables.options import TableOptions
 from underlay.radio.environments import Environment
 
 COORDINATE_MAX_M = 1e8

@@ -54,8 +54,8 @@ from gateway.storage.import_records.tables import REMAINDER_KIND
 from gateway.storage.large_observations import stored_observation
 from gateway.storage.series.listing import SeriesList
 from gateway.store_queries import PAGE_MAX
+from gateway.times import parse_bound
 from kv.slots import SLOTS
-from underlay.data.times import parse_bound
 
 T = TypeVar("T")
 

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 
 from gateway.ingest.http.answers import ChartState
 from gateway.ingest.http.views.chart_values import BREAK, Label
-from underlay.data.meaning import STATES, base_unit, common_unit, convert
+from gateway.meaning import STATES, base_unit, common_unit, convert
 
 OTHER_WORDS_MAX = 8
 """With more words that are not in `STATES`, they are taken for free text, and none is drawn."""

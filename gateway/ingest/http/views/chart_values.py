@@ -11,8 +11,8 @@ from edge.observation import Observation, ObservationId
 from gateway.delivery.reading_values import main_value
 from gateway.devices.values import has_value
 from gateway.mapreduce.inputs.payload_units import unit_in_name
+from gateway.meaning import UNIT_NAMES, is_one_of
 from gateway.observations.readings import GAP_PAYLOAD, decode_reading, is_unclear
-from underlay.data.meaning import UNIT_NAMES, is_one_of
 
 STATE_CHARACTERS_MAX = 24
 

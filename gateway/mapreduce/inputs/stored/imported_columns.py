@@ -27,14 +27,14 @@ from gateway.mapreduce.inputs.stored.imported_rows import Exported, RowBuilder, 
 from gateway.mapreduce.inputs.stored.lookups import Lookups
 from gateway.mapreduce.inputs.stored.row_fields import Columns
 from gateway.mapreduce.inputs.stored.stored_view import StoredView
+from gateway.meaning import base_unit, unit_name
 from gateway.observations.formats.reading import kind_name
 from gateway.observations.formats.values import unit_of
 from gateway.observations.readings import is_event
 from gateway.storage.import_records.tables import ImportedTable
-from underlay.data.meaning import base_unit, unit_name
-from underlay.data.tables.columns.views import Wanted, must_state_records, needs_rows, unconverted, view
-from underlay.data.tables.layout import Field, Layout
-from underlay.data.tables.parsing.cells import EMPTY_CELLS, value_parser
+from gateway.tables.columns.views import Wanted, must_state_records, needs_rows, unconverted, view
+from gateway.tables.layout import Field, Layout
+from gateway.tables.parsing.cells import EMPTY_CELLS, value_parser
 
 Watch = Callable[[Iterable[Record]], Iterable[object]]
 """Notes the units of readings that reach the job only as cells of a row."""

@@ -15,11 +15,11 @@ import msgspec
 from gateway.mapreduce.inputs.intervals import ends_intervals, selects
 from gateway.mapreduce.inputs.levels import level_column
 from gateway.mapreduce.inputs.row_kinds import differ_in_label, stored_kinds_called
+from gateway.meaning import key_of
 from gateway.storage.import_records.tables import REMAINDER_KIND, ImportedTable
-from underlay.data.meaning import key_of
-from underlay.data.tables.columns.event_logs import EVENT_KIND
-from underlay.data.tables.columns.headings import kind_and_unit
-from underlay.data.tables.columns.views import Wanted, column_called, kinds_called
+from gateway.tables.columns.event_logs import EVENT_KIND
+from gateway.tables.columns.headings import kind_and_unit
+from gateway.tables.columns.views import Wanted, column_called, kinds_called
 
 _DEVICES_MAX = 200
 """The most devices that are listed for a name, because a job has to fit in one message.

@@ -15,12 +15,12 @@ from typing import Any, NamedTuple
 import msgspec
 
 from gateway.mapreduce.data.records import Record
+from gateway.meaning import TIME_NAMES, plain_names
 from gateway.observations.formats.values import in_base_unit, unit_of
 from gateway.observations.validation import UNNUMBERED_MIN
 from gateway.storage.identity import flattened
 from gateway.storage.import_records.tables import READINGS, REMAINDER_KIND, ImportedTable, checksum
-from underlay.data.meaning import TIME_NAMES, plain_names
-from underlay.data.tables.parsing.times import table_zone
+from gateway.tables.parsing.times import table_zone
 
 VALUE_FIELDS = ("value", "celsius", "percent", "unit")
 """The fields in which the store has a reading, whatever its heading was."""

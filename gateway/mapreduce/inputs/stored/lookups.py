@@ -28,9 +28,9 @@ from gateway.mapreduce.inputs.splits import BadFile, records_question
 from gateway.mapreduce.inputs.stored.imported_kinds import ImportedNames, imported_kinds
 from gateway.mapreduce.inputs.stored.stored_view import stored_kind
 from gateway.storage.import_records.tables import ImportedTable
-from underlay.data.tables.columns.event_logs import EVENT_KIND
-from underlay.data.tables.columns.views import Wanted, columns_called, has_record_choice, needs_rows
-from underlay.data.tables.layout import Field, Layout
+from gateway.tables.columns.event_logs import EVENT_KIND
+from gateway.tables.columns.views import Wanted, columns_called, has_record_choice, needs_rows
+from gateway.tables.layout import Field, Layout
 
 _ROW_OR_READING = "whether a record is a row or a reading"
 _DEVICE_NAMES = "the names of the devices"

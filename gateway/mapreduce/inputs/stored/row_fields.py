@@ -9,9 +9,9 @@ from typing import Any
 from gateway.mapreduce.data.records import Record
 from gateway.mapreduce.inputs.splits import as_bad_file
 from gateway.mapreduce.inputs.stored.lookups import Lookups
-from underlay.data.tables.columns.views import column_called
-from underlay.data.tables.layout import Field, Layout
-from underlay.data.tables.parsing.cells import EMPTY_CELLS, value_parser
+from gateway.tables.columns.views import column_called
+from gateway.tables.layout import Field, Layout
+from gateway.tables.parsing.cells import EMPTY_CELLS, value_parser
 
 _NO_COLUMNS = ("", "value", EMPTY_CELLS)
 """These names have a meaning of their own in a record."""

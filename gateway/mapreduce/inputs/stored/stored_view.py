@@ -21,14 +21,14 @@ from gateway.mapreduce.inputs.payload_units import Converter
 from gateway.mapreduce.inputs.split_file import observations_in
 from gateway.mapreduce.inputs.splits import Selection
 from gateway.mapreduce.inputs.stored.imported_kinds import ImportedKind, ImportedNames
+from gateway.meaning import convert, key_of, plain_names, unit_name
 from gateway.observations.formats.reading import CELSIUS_DIGITS, Reading, kind_name, stored_pattern
 from gateway.observations.readings import GAP_PAYLOAD, is_event
 from gateway.storage.import_records.tables import REMAINDER_KIND
-from underlay.data.meaning import convert, key_of, plain_names, unit_name
-from underlay.data.tables.columns.headings import heading_of, kind_and_unit, plain_kind
-from underlay.data.tables.columns.views import Wanted, columns_called, needs_rows
-from underlay.data.tables.layout import Field, Layout
-from underlay.data.tables.parsing.cells import number_of, value_parser
+from gateway.tables.columns.headings import heading_of, kind_and_unit, plain_kind
+from gateway.tables.columns.views import Wanted, columns_called, needs_rows
+from gateway.tables.layout import Field, Layout
+from gateway.tables.parsing.cells import number_of, value_parser
 
 _parse_number = value_parser(Layout(wide=True), Field("value", 0))
 """Parses an event's text field as a value. Events store cells such as `045` and `NA` as text."""

@@ -25,8 +25,8 @@ from gateway.mapreduce.loading.usage import wanted_of
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
 from gateway.storage.import_records.tables import REMAINDER_KIND, ImportedTable, merged
+from gateway.tables.options import TableOptions
 from tests.gateway.imports.client.pipeline import read_and_sort
-from underlay.data.tables.options import TableOptions
 
 LEVELS_TABLE = """deploymentID,eventStart,observationLevel,observationType,scientificName,count,mediaID
 a,2025-05-01T05:00Z,event,animal,fox,2,

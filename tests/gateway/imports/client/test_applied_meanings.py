@@ -11,13 +11,13 @@ from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.inputs.splits import BadFile
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.model.job import JobSource, with_table
+from gateway.tables.ambiguity import Ambiguous
+from gateway.tables.columns.headings import kind_and_unit
+from gateway.tables.options import TableOptions
+from gateway.tables.schema_saving import common_schema
+from gateway.tables.series import layout_of
 from tests.gateway.imports.client.list_store import Store
 from tests.gateway.mapreduce.scene import IMPORT
-from underlay.data.tables.ambiguity import Ambiguous
-from underlay.data.tables.columns.headings import kind_and_unit
-from underlay.data.tables.options import TableOptions
-from underlay.data.tables.schema_saving import common_schema
-from underlay.data.tables.series import layout_of
 from underlay.errors import InputError
 
 pytestmark = pytest.mark.integration

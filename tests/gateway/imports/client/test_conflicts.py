@@ -12,9 +12,9 @@ import pytest
 from birdhouse import InputError, TableOptions, import_files, undo_import
 from gateway.api_client import ApiClient
 from gateway.imports.client import bodies, upload
+from gateway.tables.ambiguity import Ambiguous
 from tests.gateway.service.served import served
 from tests.launcher import invoke
-from underlay.data.tables.ambiguity import Ambiguous
 
 pytestmark = pytest.mark.integration
 

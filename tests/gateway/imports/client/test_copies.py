@@ -10,7 +10,7 @@ from gateway.imports.client import copies
 from gateway.imports.client.bodies import bodies
 from gateway.imports.client.checking import InputFiles
 from tests.gateway.imports.client.pipeline import read_and_sort, received
-from tests.underlay.data.workbooks import csv_file
+from tests.gateway.tables.workbooks import csv_file
 
 
 def test_rows_with_a_further_column_replace_their_twins_and_go_in_blocks(tmp_path):

@@ -7,7 +7,7 @@ import pytest
 from birdhouse import TableOptions, import_files
 from gateway.imports.client.history import list_imports, undo_import
 from tests.gateway.service.served import served
-from tests.underlay.data.workbooks import csv_file, day_file, of_box, table, workbook
+from tests.gateway.tables.workbooks import csv_file, day_file, of_box, table, workbook
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow]
 

@@ -12,11 +12,11 @@ from gateway.cluster.folder import TOKENS
 from gateway.imports.client import bodies
 from gateway.imports.client.checking import InputFiles
 from gateway.imports.client.history import list_imports, undo_import
+from gateway.tables.ambiguity import Ambiguous
+from gateway.tables.columns import roles
+from gateway.tables.series import layout_of
 from tests.gateway.service.served import served
 from tests.launcher import invoke
-from underlay.data.tables.ambiguity import Ambiguous
-from underlay.data.tables.columns import roles
-from underlay.data.tables.series import layout_of
 from underlay.security.credentials import Role, token_file
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow]
@@ -201,7 +201,7 @@ def test_the_stored_rows_show_a_measurement_that_an_import_did_not_list(load, mo
         return {"a.csv": f"name,time,device,{heading}\n{name},2025-05-01T{hour}:00:00Z,tank,2\n"}
 
     with monkeypatch.context() as earlier_release:
-        earlier_release.setattr("underlay.data.tables.columns.roles._INFLUX_SHELL", ())
+        earlier_release.setattr("gateway.tables.columns.roles._INFLUX_SHELL", ())
         load(export("garden", 10))
     with pytest.raises(Ambiguous, match="'garden' in import") as raised:
         load(export("roof", 11))

@@ -7,9 +7,9 @@ from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.model.job import JobSource
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
+from gateway.tables.ambiguity import Ambiguous
 from tests.gateway.imports.client.list_store import LEVELS_TABLE, exported, rows_of, written
 from tests.gateway.mapreduce.scene import Scene
-from underlay.data.tables.ambiguity import Ambiguous
 from underlay.errors import InputError
 
 pytestmark = pytest.mark.integration

@@ -17,9 +17,9 @@ from gateway.mapreduce.model.job import JobSource, with_table
 from gateway.observations.formats.decoder import Decoder
 from gateway.observations.formats.source import Source
 from gateway.observations.readings import json_value
+from gateway.tables.options import TableOptions
 from tests.gateway.imports.client.list_store import Store, rows_of, written
 from tests.gateway.mapreduce.scene import IMPORT
-from underlay.data.tables.options import TableOptions
 
 pytestmark = pytest.mark.integration
 

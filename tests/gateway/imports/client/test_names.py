@@ -10,8 +10,8 @@ from gateway.mapreduce.api import job_runs, job_sql
 from gateway.mapreduce.executors import deployed
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.output.diagnosis import diagnose
+from gateway.tables.options import TableOptions
 from tests.gateway.imports.client.list_store import answer, exported, written
-from underlay.data.tables.options import TableOptions
 from underlay.errors import InputError
 
 pytestmark = pytest.mark.integration

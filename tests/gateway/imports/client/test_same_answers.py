@@ -20,9 +20,9 @@ from gateway.mapreduce.loading.usage import wanted_of
 from gateway.mapreduce.model.job import JobSource
 from gateway.observations.validation import UNNUMBERED
 from gateway.storage.import_records.tables import REMAINDER_KIND
+from gateway.tables.options import TableOptions
 from tests.gateway.imports.client.list_store import answer, rows_of, written
 from tests.gateway.mapreduce.scene import IMPORT
-from underlay.data.tables.options import TableOptions
 from underlay.errors import InputError
 
 GARDEN = "time,device,P2,Temp (°F)\n2024-05-01T10:00Z,Site 1,4,70\n2024-05-01T11:00Z,Site 1,,71\n"

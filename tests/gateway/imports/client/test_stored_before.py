@@ -11,11 +11,11 @@ from gateway.imports.client import usual_rows
 from gateway.imports.client.history import admin_client, list_imports, undo_import
 from gateway.imports.client.repeats import ReadDifferently
 from gateway.imports.client.samples import StoredPages
+from gateway.tables import selection
+from gateway.tables.ambiguity import Ambiguous
+from gateway.tables.columns import roles
+from gateway.tables.detecting.mixed_zones import ZoneSearch
 from tests.gateway.service.served import served
-from underlay.data.tables import selection
-from underlay.data.tables.ambiguity import Ambiguous
-from underlay.data.tables.columns import roles
-from underlay.data.tables.detecting.mixed_zones import ZoneSearch
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow]
 

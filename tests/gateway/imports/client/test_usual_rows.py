@@ -13,10 +13,10 @@ from gateway.imports.client import tables, usual_rows
 from gateway.imports.client.checking import InputFiles
 from gateway.imports.client.tables import TableReader
 from gateway.mapreduce.columnar import chunks
+from gateway.tables.database import connect
+from gateway.tables.opening.blocks import blocks
+from gateway.tables.options import TableOptions
 from tests.gateway.imports.client.pipeline import read_and_sort
-from underlay.data.database import connect
-from underlay.data.tables.opening.blocks import blocks
-from underlay.data.tables.options import TableOptions
 from underlay.errors import InputError
 
 ODD_VALUES = ["", "", "n/a", "-999", "0", "-0.0", "0.0", "1e3", "1e300", "inf", "err", " 7", "045", "1_0"]

@@ -10,7 +10,7 @@ from random import Random
 from msgspec.structs import replace
 
 from gateway.mapreduce.inputs.splits import FileSplit
-from underlay.data.tables.layout import Field, Layout
+from gateway.tables.layout import Field, Layout
 
 ROWS = 90
 HEADINGS = ("it's", "ta g", "select", "#1", "--", "rowid", "e0", "x); [*]", "Einheit °")

@@ -17,12 +17,12 @@ from gateway.mapreduce.compute import input_size, left_out, map_attempt, tasks
 from gateway.mapreduce.compute.files import records_of_file
 from gateway.mapreduce.compute.scratch import DiskScratch
 from gateway.mapreduce.inputs.splits import BadFile, FileGroup, FileSplit, Selection
+from gateway.tables.database import connect
+from gateway.tables.layout import Field, Layout
+from gateway.tables.opening.blocks import parts
+from gateway.tables.parsing.missing_times import NO_TIME
 from tests.gateway.mapreduce.columnar.dirty_tables import ROWS, dirty_files
 from tests.gateway.mapreduce.scene import IMPORT
-from underlay.data.database import connect
-from underlay.data.tables.layout import Field, Layout
-from underlay.data.tables.opening.blocks import parts
-from underlay.data.tables.parsing.missing_times import NO_TIME
 
 CASES = 12
 """Tables for each seed of a sweep."""

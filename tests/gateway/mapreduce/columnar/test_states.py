@@ -18,8 +18,8 @@ from gateway.mapreduce.data import keys
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.inputs.splits import FileSplit
 from gateway.mapreduce.loading.job_loading import load
+from gateway.tables.layout import Field, Layout
 from tests.gateway.mapreduce.scene import IMPORT
-from underlay.data.tables.layout import Field, Layout
 
 pytestmark = pytest.mark.integration
 

@@ -11,10 +11,10 @@ from gateway.mapreduce.columnar import summary
 from gateway.mapreduce.compute import examination, findings, input_size, map_attempt, tasks
 from gateway.mapreduce.compute.scratch import DiskScratch
 from gateway.mapreduce.inputs.splits import FileGroup, FileSplit
+from gateway.tables.database import connect
+from gateway.tables.layout import Field, Layout
 from tests.gateway.mapreduce.columnar.dirty_tables import NUMBERS, dirty_files
 from tests.gateway.mapreduce.scene import IMPORT
-from underlay.data.database import connect
-from underlay.data.tables.layout import Field, Layout
 
 CASES = 18
 HOURLY = 'Observations().key("device").window("1h")'

@@ -9,10 +9,10 @@ from gateway.mapreduce.api import job_runs, job_sql
 from gateway.mapreduce.columnar.cells import Cells
 from gateway.mapreduce.jobs import ready_made
 from gateway.observations.readings import json_value
+from gateway.tables.database import connect
+from gateway.tables.detecting.sniffing import COLUMNS_MAX
+from gateway.tables.options import TableOptions
 from tests.gateway.imports.client.pipeline import read_and_sort
-from underlay.data.database import connect
-from underlay.data.tables.detecting.sniffing import COLUMNS_MAX
-from underlay.data.tables.options import TableOptions
 from underlay.errors import InputError
 
 pytestmark = pytest.mark.integration

@@ -22,12 +22,12 @@ from gateway.mapreduce.model.job import Job
 from gateway.storage.series.block import Block
 from gateway.storage.series.codec import encode_blocks
 from gateway.storage.series.keys import BlockKey
+from gateway.tables.checking.dated_gaps import GAP_DELAY_S
 from kv.machine import series
 from kv.slots import SLOTS, slot_of
 from tests.gateway.mapreduce.scene import BY_KIND, Scene, sequential
 from tests.gateway.scripted_tier import ScriptedTier
 from tests.scripted import ScriptedContext
-from underlay.data.tables.checking.dated_gaps import GAP_DELAY_S
 
 ALL_SLOTS = ((0, SLOTS - 1),)
 EVERYTHING = KeyRanges((b"*",))

@@ -17,8 +17,8 @@ from gateway.mapreduce.sql.database import load_on_disk, open_database
 from gateway.mapreduce.sql.usage import QueryUsage
 from gateway.observations.readings import GAP_PAYLOAD, event_payload
 from gateway.storage.import_records.catalogue import ImportedSource, ImportEntry, tables_of
+from gateway.tables.options import TableOptions
 from tests.gateway.imports.client.pipeline import read_and_sort
-from underlay.data.tables.options import TableOptions
 
 WIDE = (
     "time;device;a;Air (°C);P (kW)\n2024-05-01T10:00Z;Site 1;4;1,5;2\n2024-05-01T11:00Z;Site 1;;2,0;0,00001\n"

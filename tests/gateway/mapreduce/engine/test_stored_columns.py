@@ -26,8 +26,8 @@ from gateway.observations.readings import event_payload
 from gateway.storage.series.block import Block
 from gateway.storage.series.codec import encode_blocks
 from gateway.storage.series.reader import SeriesPage
+from gateway.tables.columns import views
 from tests.gateway.mapreduce.scene import IMPORT
-from underlay.data.tables.columns import views
 
 PLAIN = {
     "numbers": [encode(number) for number in (1, 1.0, -0.0, 0.1, -9999, 0.1)],

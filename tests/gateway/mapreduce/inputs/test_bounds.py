@@ -10,8 +10,8 @@ from gateway.mapreduce.jobs import names, ready_made
 from gateway.mapreduce.loading.job_input import expected_input
 from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.model.job import with_table
+from gateway.tables.options import TableOptions
 from tests.gateway.mapreduce.scene import IMPORT
-from underlay.data.tables.options import TableOptions
 from underlay.errors import InputError
 
 

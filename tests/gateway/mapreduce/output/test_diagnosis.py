@@ -5,7 +5,7 @@ import pytest
 from gateway.mapreduce.api import job_runs
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.output.diagnosis import diagnose
-from tests.underlay.data.forms import T
+from tests.gateway.tables.forms import T
 from underlay.errors import InputError
 
 pytestmark = pytest.mark.integration

@@ -18,10 +18,10 @@ from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.loading.job_input import expected_input
 from gateway.mapreduce.model.job import with_table
 from gateway.mapreduce.output.diagnosis import diagnose
+from gateway.tables.options import TableOptions
+from gateway.tables.schema_saving import schemas_of
+from gateway.tables.series import layout_of
 from tests.gateway.mapreduce.scene import IMPORT, Scene, observations
-from underlay.data.tables.options import TableOptions
-from underlay.data.tables.schema_saving import schemas_of
-from underlay.data.tables.series import layout_of
 from underlay.errors import InputError
 
 pytestmark = pytest.mark.integration

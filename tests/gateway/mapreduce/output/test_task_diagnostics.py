@@ -6,7 +6,7 @@ import pytest
 from gateway.ingest.http import answers
 from gateway.mapreduce.engine.messages import JobState
 from gateway.mapreduce.inputs.splits import FileSplit
-from underlay.data.tables.layout import Layout
+from gateway.tables.layout import Layout
 
 
 @pytest.mark.parametrize(

@@ -16,6 +16,7 @@ from gateway.observations.formats.documents import Malformed
 from gateway.observations.formats.filters import disjoint
 from gateway.observations.formats.reading import device_name, kind_name
 from gateway.observations.validation import KIND, NAME
+from gateway.tables.parsing.cells import GAP_FIELDS
 from tests.gateway.observations.formats.decoding import (
     NOON,
     NOW,
@@ -28,7 +29,6 @@ from tests.gateway.observations.formats.decoding import (
 )
 from topologies.planning.gateways import sources_of
 from topologies.spec.reader import parse_spec
-from underlay.data.tables.parsing.cells import GAP_FIELDS
 from underlay.errors import InputError
 
 CELSIUS = {"celsius": 21.5}

@@ -16,8 +16,8 @@ from gateway.observations.formats.decoder import Decoder
 from gateway.observations.formats.documents import Malformed
 from gateway.observations.formats.source import READY_MADE
 from gateway.observations.readings import value_candidates
+from gateway.tables.parsing.cells import GAP_FIELDS
 from tests.gateway.observations.formats.decoding import NOON, NOW, OWN, TASMOTA, ZIGBEE, decode, values
-from underlay.data.tables.parsing.cells import GAP_FIELDS
 
 TEMPERATURE, ISO = "birdhouse/a/temperature", "2024-07-01T12:00:00.000000001Z"
 TTN, CHIRPSTACK = "v3/app@ttn/devices/bed/up", "application/1/device/0a0b/event/up"

@@ -9,7 +9,7 @@ from functools import lru_cache
 
 from anyascii import anyascii
 
-from underlay.data.tables.columns.headings import heading_of
+from gateway.tables.columns.headings import heading_of
 from underlay.errors import InputError, unknown
 
 _SYSTEM = "(gps|decimal|dec|dd|wgs|wgs84|location|position|geo|site|station|deg|degrees)*"

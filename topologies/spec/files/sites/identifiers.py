@@ -14,10 +14,10 @@ import re
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 
+from gateway.tables.parsing.times import is_date
 from topologies.spec.files.graph import listed
 from topologies.spec.files.sites.columns import letters, named_column, question, setting
 from topologies.spec.files.sites.records import PositionOptions, Record
-from underlay.data.tables.parsing.times import is_date
 
 _NAMES = ("name", "device", "label", "title")
 """Headings that clearly hold names, in order of preference. Such a column is used without asking."""

@@ -10,6 +10,7 @@ from dataclasses import replace
 from math import remainder
 from typing import NamedTuple
 
+from gateway.tables.parsing.cells import decimal_sign, number_of
 from topologies.spec.files.conversion import DEVICE_KEYS
 from topologies.spec.files.graph import listed
 from topologies.spec.files.sites.columns import (
@@ -25,7 +26,6 @@ from topologies.spec.files.sites.coordinates import angle, in_unit_of, to_degree
 from topologies.spec.files.sites.identifiers import name_columns, names_of
 from topologies.spec.files.sites.model import SiteGraph, metres, number
 from topologies.spec.files.sites.records import PositionOptions, Record, Records
-from underlay.data.tables.parsing.cells import decimal_sign, number_of
 from underlay.errors import InputError, unknown
 
 _ROLES = ("device", "x", "y", "lat", "lon", "altitude")

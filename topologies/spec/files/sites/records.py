@@ -6,10 +6,10 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
+from gateway.tables.options import TableOptions
+from gateway.tables.parsing.cells import MISSING_WORDS
 from topologies.spec.files.names import one_line
 from topologies.spec.tables.motion import Duplicates
-from underlay.data.tables.options import TableOptions
-from underlay.data.tables.parsing.cells import MISSING_WORDS
 from underlay.wording import counted
 
 

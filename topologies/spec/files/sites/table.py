@@ -1,4 +1,4 @@
-"""Yields the rows of a table with coordinates. `underlay.data.tables` unpacks, decodes and splits them."""
+"""Yields the rows of a table with coordinates. `gateway.tables` unpacks, decodes and splits them."""
 
 from __future__ import annotations
 
@@ -9,17 +9,17 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from gateway.tables.detecting.named_header import SEPARATORS, find_header
+from gateway.tables.detecting.sniffing import container_of, head_of, outline
+from gateway.tables.layout import Layout
+from gateway.tables.opening.blocks import blocks
+from gateway.tables.opening.containers import sheet_names
+from gateway.tables.option_checks import checked
+from gateway.tables.parsing.cells import MISSING_WORDS, name_of
+from gateway.tables.parsing.rows import cells_of
 from topologies.spec.files.names import one_line
 from topologies.spec.files.sites.columns import axes_of, measures_position, named_column
 from topologies.spec.files.sites.records import PositionOptions, Record, Records
-from underlay.data.tables.detecting.named_header import SEPARATORS, find_header
-from underlay.data.tables.detecting.sniffing import container_of, head_of, outline
-from underlay.data.tables.layout import Layout
-from underlay.data.tables.opening.blocks import blocks
-from underlay.data.tables.opening.containers import sheet_names
-from underlay.data.tables.option_checks import checked
-from underlay.data.tables.parsing.cells import MISSING_WORDS, name_of
-from underlay.data.tables.parsing.rows import cells_of
 from underlay.errors import InputError
 
 _HEAD_ROWS = 200
