@@ -92,7 +92,7 @@ def query(
         if isinstance(job, str) and _is_sql(job):
             if executor != "local":
                 raise InputError("SQL runs on this machine", key="job")
-            from gateway.mapreduce.api.job_sql import run_sql  # jobs work without DuckDB
+            from gateway.sql.job_sql import run_sql  # jobs work without DuckDB
 
             run: Callable[..., Outcome] = partial(
                 run_sql,

@@ -9,7 +9,7 @@ An observation passes these packages in order:
 3. `devices` counts it, and remembers the latest value.
 4. `delivery` routes and spools it, and writes it to its destinations.
 5. `storage` reads it back, later packs it into a block, and finally removes it.
-6. `mapreduce` runs jobs and SQL over it, and `dashboard` shows it.
+6. `mapreduce` runs jobs over it, `sql` queries it, and `dashboard` shows it.
 
 Other questions:
 

@@ -127,7 +127,7 @@ def _sql(folder: Path) -> None:
     """Query a Parquet file as `job sql` does, which needs DuckDB's extensions for Parquet and time zones."""
     import duckdb
 
-    from gateway.mapreduce.api.job_sql import run_sql
+    from gateway.sql.job_sql import run_sql
     from gateway.tables.options import TableOptions
 
     file = str(folder / "readings.parquet")

@@ -11,7 +11,7 @@ Start with `api.job_runs`, which follows a job from its file to its result:
 - `output` formats the result, and turns the tasks' `facts` into warnings.
 - `inference` finds the rules of a job that does not state `units`.
 
-`sql` answers queries instead of jobs, and `in_network` aggregates on the devices themselves.
+`sql` is the job behind a query of the store, and `in_network` aggregates on the devices themselves.
 
 The names are imported on first use: the aggregates need numpy, and a gateway without jobs does not.
 

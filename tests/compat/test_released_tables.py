@@ -9,8 +9,8 @@ from birdhouse import TableOptions, import_files
 from birdhouse.queries import QueryResult
 from gateway.cluster.client import client_of
 from gateway.mapreduce.api.job_runs import run, source_of
-from gateway.mapreduce.api.job_sql import run_sql
 from gateway.observations.validation import UNNUMBERED
+from gateway.sql.job_sql import run_sql
 from gateway.tables.ambiguity import Ambiguous
 from tests.gateway.service.served import served
 from underlay.security.credentials import Role

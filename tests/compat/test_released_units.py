@@ -9,7 +9,7 @@ from birdhouse import TableOptions
 from birdhouse.queries import QueryResult
 from edge.observation import Observation, ObservationId
 from gateway.mapreduce import JobSource
-from gateway.mapreduce.api.job_sql import run_sql
+from gateway.sql.job_sql import run_sql
 from tests.gateway.mapreduce.scene import IMPORT, Scene
 
 pytestmark = pytest.mark.integration

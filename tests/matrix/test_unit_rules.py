@@ -10,7 +10,7 @@ from birdhouse.queries import QueryResult
 from gateway.cluster.client import client_of
 from gateway.mapreduce import JobSource
 from gateway.mapreduce.api.job_runs import run
-from gateway.mapreduce.api.job_sql import run_sql
+from gateway.sql.job_sql import run_sql
 from tests.matrix.servers import Servers
 from underlay.security.credentials import Role
 

@@ -275,8 +275,9 @@ def sql(
         from birdhouse import job_plots, run_inputs
         from birdhouse.cli.analysis.job_tables import output, save_plot
         from birdhouse.job_progress import showing_stages
-        from gateway.mapreduce.api import job_outputs, job_sql
+        from gateway.mapreduce.api import job_outputs
         from gateway.mapreduce.data.bad_rows_limit import BAD_ROWS_PARAMETER
+        from gateway.sql import job_sql
         from gateway.tables.opening.locations import input_files
 
     names = inputs or []

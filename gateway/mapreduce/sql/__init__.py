@@ -1,15 +1,5 @@
-"""SQL with DuckDB: `readings` and `source` create the two views, and `database` runs a query over them.
+"""The job that hands stored readings to an SQL query (`gateway.sql`).
 
-Start with `gateway.mapreduce.api.job_sql`, which calls the steps in order.
-
-- Which views and names does a query use? `usage`.
-- How do files become `source`? `any_table`, `cell_table`, then `column_types` with `source_codes`.
-- How do stored records reach DuckDB? `export`, with `plain_readings` as its fast path.
-- How do imported tables get their names and rows back? `stored_readings`, `stored_source` and `plain_rows`.
-- Which of them does `source` mean? `table_choice`.
-- How do the rows of a query become a `Result`? `result_rows`, with `result_file` and `result_times`.
-- How is a large result written as CSV or JSON Lines? `result_lines`.
-- What is checked? `unit_check`, `level_check`, `zone_rules`, `bad_rows`, `partial_columns` and
-  `series_warnings`.
-- When do files that disagree stop a query? `same_instants`.
+`export` is the job, and `plain_readings` its fast path. Stored job logs and the clients of other releases
+name `export` by this path, so it cannot move.
 """

@@ -7,8 +7,8 @@ import pytest
 
 from birdhouse import TableOptions
 from gateway.mapreduce.api.job_runs import run, source_of
-from gateway.mapreduce.api.job_sql import run_sql
 from gateway.mapreduce.output.copies import COUNT_ALL, COUNT_ONCE
+from gateway.sql.job_sql import run_sql
 from gateway.tables.ambiguity import Ambiguous
 from gateway.tables.checking.time_spans import span_of
 from gateway.tables.series import layout_of

@@ -9,7 +9,7 @@ import pytest
 
 from birdhouse import TableOptions
 from gateway.mapreduce.api.job_runs import run, source_of
-from gateway.mapreduce.api.job_sql import run_sql
+from gateway.sql.job_sql import run_sql
 from gateway.tables import rules
 from gateway.tables.causes import once_per_cause
 from tests.launcher import invoke

@@ -10,11 +10,11 @@ import duckdb
 import pytest
 
 from gateway.mapreduce.inputs.splits import Selection
-from gateway.mapreduce.sql.database import open_database, run_query
 from gateway.mapreduce.sql.export import export_source
-from gateway.mapreduce.sql.readings import readings_of_export
-from gateway.mapreduce.sql.stored_source import source_of_store
-from gateway.mapreduce.sql.usage import QueryUsage
+from gateway.sql.database import open_database, run_query
+from gateway.sql.readings import readings_of_export
+from gateway.sql.stored_source import source_of_store
+from gateway.sql.usage import QueryUsage
 from tests.gateway.mapreduce.scene import Scene, observations
 from tests.launcher import invoke
 

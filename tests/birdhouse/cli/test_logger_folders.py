@@ -7,7 +7,7 @@ import pytest
 
 from birdhouse import TableOptions
 from gateway.mapreduce.api.job_runs import run, source_of
-from gateway.mapreduce.api.job_sql import run_sql
+from gateway.sql.job_sql import run_sql
 from gateway.tables.device_patterns import matched_device
 from tests.launcher import invoke
 from underlay.errors import InputError

@@ -7,7 +7,7 @@ import pytest
 
 from birdhouse import TableOptions
 from gateway.mapreduce.api.job_runs import run, source_of
-from gateway.mapreduce.api.job_sql import run_sql
+from gateway.sql.job_sql import run_sql
 from gateway.tables.ambiguity import Ambiguous
 from gateway.tables.opening.locations import input_path, pinned_name
 from gateway.tables.opening.sheet_paths import sheet_of, sheet_path

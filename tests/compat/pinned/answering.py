@@ -10,7 +10,7 @@ from pathlib import Path
 from birdhouse import TableOptions, import_files
 from gateway.cluster.client import client_of
 from gateway.mapreduce.api.job_runs import run, source_of
-from gateway.mapreduce.api.job_sql import run_sql
+from gateway.sql.job_sql import run_sql
 from gateway.storage.import_records.tables import REMAINDER_KIND
 from tests.compat.pinned.jobs import QUERIES, READY_MADE, job_files
 from tests.compat.pinned.tables import TABLES

@@ -5,7 +5,7 @@ from pathlib import Path
 
 from gateway.mapreduce import JobSource
 from gateway.mapreduce.api.job_runs import run, source_of
-from gateway.mapreduce.api.job_sql import run_sql
+from gateway.sql.job_sql import run_sql
 from gateway.tables.options import TableOptions
 from tests.gateway.imports.client.list_store import written
 from tests.gateway.mapreduce.scene import IMPORT

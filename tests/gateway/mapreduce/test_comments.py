@@ -5,9 +5,10 @@ from random import Random
 
 import pytest
 
-from gateway.mapreduce.api import job_runs, job_sql
+from gateway.mapreduce.api import job_runs
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.model.job import JobSource
+from gateway.sql import job_sql
 from gateway.tables.options import TableOptions
 from underlay.errors import BirdhouseError
 

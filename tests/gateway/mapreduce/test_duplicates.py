@@ -13,7 +13,6 @@ import pytest
 from msgspec.structs import replace
 
 from gateway.mapreduce import JobSource
-from gateway.mapreduce.api.job_sql import run_sql
 from gateway.mapreduce.compute import input_size
 from gateway.mapreduce.compute.files import records_of_file
 from gateway.mapreduce.duplicates import comparison, passes
@@ -23,6 +22,7 @@ from gateway.mapreduce.engine.messages import Submit
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.inputs.splits import ExpectedInput, Selection, plan_inputs
 from gateway.mapreduce.jobs import ready_made
+from gateway.sql.job_sql import run_sql
 from gateway.tables.ambiguity import Ambiguous
 from gateway.tables.columns.views import Wanted
 from gateway.tables.options import TableOptions

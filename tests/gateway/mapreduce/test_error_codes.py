@@ -7,12 +7,12 @@ import msgspec
 import pytest
 
 from gateway.imports.client.checking import InputFiles
-from gateway.mapreduce.api import job_sql
 from gateway.mapreduce.api.job_runs import run
 from gateway.mapreduce.compute import input_size
 from gateway.mapreduce.compute.stored_series import StoredSeries
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.model.job import JobSource, with_table
+from gateway.sql import job_sql
 from gateway.tables.ambiguity import Ambiguous
 from gateway.tables.checking.code_search import matching_lines
 from gateway.tables.checking.profile import SENTINELS

@@ -5,11 +5,11 @@ from contextlib import nullcontext
 import pytest
 
 from gateway.imports.client.checking import InputFiles
-from gateway.mapreduce.api.job_sql import run_sql
 from gateway.mapreduce.compute import input_size
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.output.diagnosis import diagnose
+from gateway.sql.job_sql import run_sql
 from gateway.tables.ambiguity import Ambiguous
 from gateway.tables.opening.blocks import blocks
 from gateway.tables.options import TableOptions

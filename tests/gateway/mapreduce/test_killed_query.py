@@ -12,7 +12,7 @@ from tests.waiting import until
 
 OWNER = """
 import sys
-from gateway.mapreduce.sql.database import open_database
+from gateway.sql.database import open_database
 with open_database() as (_, folder):
     (folder / "readings.jsonl").write_text("heron")
     print(folder, flush=True)

@@ -9,8 +9,8 @@ import pytest
 
 from gateway.mapreduce import Observations, Sum
 from gateway.mapreduce.api import job_runs
-from gateway.mapreduce.api.job_sql import run_sql
 from gateway.mapreduce.compute import input_size
+from gateway.sql.job_sql import run_sql
 from gateway.tables.ambiguity import Ambiguous
 from gateway.tables.detecting.time_zones import zones_in
 from gateway.tables.options import TableOptions

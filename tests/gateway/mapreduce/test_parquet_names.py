@@ -5,7 +5,7 @@ import pytest
 
 from birdhouse import TableOptions
 from gateway.mapreduce.api.job_runs import run, source_of
-from gateway.mapreduce.api.job_sql import run_sql
+from gateway.sql.job_sql import run_sql
 from gateway.tables.opening.containers import parquet_rows
 
 pytestmark = pytest.mark.integration

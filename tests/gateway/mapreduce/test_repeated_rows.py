@@ -4,11 +4,11 @@ import pytest
 
 from gateway.imports.client import usual_rows
 from gateway.imports.client.checking import InputFiles
-from gateway.mapreduce.api import job_sql
 from gateway.mapreduce.api.job_runs import source_of
 from gateway.mapreduce.compute import findings, input_size
 from gateway.mapreduce.duplicates import planning
 from gateway.mapreduce.executors.local import run_local
+from gateway.sql import job_sql
 from gateway.tables.ambiguity import Ambiguous
 from gateway.tables.options import TableOptions
 from gateway.tables.series import meanings_of

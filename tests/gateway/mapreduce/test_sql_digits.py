@@ -7,8 +7,8 @@ import pytest
 
 import birdhouse
 from gateway.mapreduce.api.job_outputs import write
-from gateway.mapreduce.api.job_sql import run_sql
-from gateway.mapreduce.sql import result_rows
+from gateway.sql import result_rows
+from gateway.sql.job_sql import run_sql
 from gateway.tables.options import TableOptions
 from tests.launcher import invoke
 

@@ -8,12 +8,11 @@ from random import Random
 import duckdb
 import pytest
 
-from gateway.mapreduce.api import job_sql
-from gateway.mapreduce.api.job_sql import run_sql
 from gateway.mapreduce.columnar import scan, summary
 from gateway.mapreduce.columnar.cells import Cells
 from gateway.mapreduce.columnar.times import clock_of
-from gateway.mapreduce.sql import exported_parts, kept_rows, readings
+from gateway.sql import exported_parts, job_sql, kept_rows, readings
+from gateway.sql.job_sql import run_sql
 from gateway.tables.database import connect
 from gateway.tables.layout import Layout
 from gateway.tables.opening import blocks

@@ -15,11 +15,11 @@ import pytest
 
 import gateway
 from gateway.mapreduce.api.job_outputs import write
-from gateway.mapreduce.api.job_sql import run_sql
 from gateway.mapreduce.output.parquet import quoted
 from gateway.mapreduce.output.results import Table, iso_time
-from gateway.mapreduce.sql import result_rows
-from gateway.mapreduce.sql.cell_table import CellTable
+from gateway.sql import result_rows
+from gateway.sql.cell_table import CellTable
+from gateway.sql.job_sql import run_sql
 from gateway.tables.options import TableOptions
 from tests.launcher import invoke
 from underlay.errors import InputError

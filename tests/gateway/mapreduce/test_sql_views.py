@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 import birdhouse
-from gateway.mapreduce.api import job_sql
+from gateway.sql import job_sql
 from gateway.tables.ambiguity import Ambiguous
 from gateway.tables.options import TableOptions
 from underlay.errors import InputError

@@ -14,8 +14,8 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from gateway.mapreduce.api import job_sql
 from gateway.mapreduce.jobs.resample import METHODS, TIME_WEIGHTED
+from gateway.sql import job_sql
 from gateway.tables.options import TableOptions
 from tests.gateway.mapreduce.table_jobs import run
 

@@ -9,7 +9,8 @@ from itertools import permutations
 
 import pytest
 
-from gateway.mapreduce.api import job_runs, job_sql
+from gateway.mapreduce.api import job_runs
+from gateway.sql import job_sql
 from gateway.tables.ambiguity import Ambiguous
 from gateway.tables.options import TableOptions
 

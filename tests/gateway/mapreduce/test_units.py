@@ -15,12 +15,12 @@ from gateway.ingest.http import answers
 from gateway.mapreduce import JobSource
 from gateway.mapreduce.api.job_outputs import summary_lines
 from gateway.mapreduce.api.job_runs import run
-from gateway.mapreduce.api.job_sql import run_sql
 from gateway.mapreduce.compute import key_watch
 from gateway.mapreduce.engine.worker import WorkerConfig
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.executors.on_dask import run_on_dask
 from gateway.mapreduce.jobs import ready_made
+from gateway.sql.job_sql import run_sql
 from gateway.tables.options import TableOptions
 from tests.gateway.mapreduce.exports import MAY_S, export
 from tests.gateway.mapreduce.scene import IMPORT, Scene

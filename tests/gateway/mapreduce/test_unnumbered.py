@@ -2,8 +2,9 @@
 
 import pytest
 
-from gateway.mapreduce.api import job_runs, job_sql
+from gateway.mapreduce.api import job_runs
 from gateway.observations.validation import UNNUMBERED
+from gateway.sql import job_sql
 from gateway.tables.options import TableOptions
 
 pytestmark = pytest.mark.integration

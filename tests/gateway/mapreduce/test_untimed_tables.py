@@ -2,9 +2,9 @@
 
 import pytest
 
-from gateway.mapreduce.api.job_sql import run_sql
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.jobs import ready_made
+from gateway.sql.job_sql import run_sql
 from gateway.tables.options import TableOptions
 
 pytestmark = pytest.mark.integration

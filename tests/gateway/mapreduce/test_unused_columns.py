@@ -6,8 +6,8 @@ from random import Random
 import pytest
 
 from gateway.mapreduce import JobFailed
-from gateway.mapreduce.api import job_sql
 from gateway.mapreduce.compute import input_size
+from gateway.sql import job_sql
 from gateway.tables.ambiguity import Ambiguous
 from gateway.tables.options import TableOptions
 from tests.gateway.mapreduce.table_jobs import run, totals

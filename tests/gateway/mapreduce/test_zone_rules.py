@@ -9,8 +9,8 @@ import pytest
 
 from gateway.mapreduce import TableOptions
 from gateway.mapreduce.api.job_frames import pandas_frame
-from gateway.mapreduce.api.job_sql import run_sql
-from gateway.mapreduce.sql import zone_rules
+from gateway.sql import zone_rules
+from gateway.sql.job_sql import run_sql
 from gateway.times import zone_of
 from underlay.errors import InputError
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from gateway.mapreduce.api import job_sql
 from gateway.mapreduce.inputs.stored.long_kinds import imported_full_names
+from gateway.sql import job_sql
 from tests.gateway.imports.client.list_store import Store
 
 

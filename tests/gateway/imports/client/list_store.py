@@ -10,7 +10,6 @@ import msgspec
 from edge.observation import Observation
 from gateway.imports.client.checking import InputFiles
 from gateway.ingest.http.endpoints.reads import _csv, _ndjson
-from gateway.mapreduce.api import job_sql
 from gateway.mapreduce.api.job_runs import Outcome
 from gateway.mapreduce.compute.scratch import DiskScratch
 from gateway.mapreduce.compute.stored_series import StoredSeries
@@ -24,6 +23,7 @@ from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.loading.usage import wanted_of
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
+from gateway.sql import job_sql
 from gateway.storage.import_records.tables import REMAINDER_KIND, ImportedTable, merged
 from gateway.tables.options import TableOptions
 from tests.gateway.imports.client.pipeline import read_and_sort

@@ -5,12 +5,13 @@ from pathlib import Path
 
 import pytest
 
-from gateway.mapreduce.api import job_runs, job_sql
+from gateway.mapreduce.api import job_runs
 from gateway.mapreduce.data.errors import JobFailed
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.inputs.splits import BadFile
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.model.job import JobSource, with_table
+from gateway.sql import job_sql
 from gateway.tables.ambiguity import Ambiguous
 from gateway.tables.columns.headings import kind_and_unit
 from gateway.tables.options import TableOptions

@@ -16,7 +16,6 @@ from gateway.cluster.client import client_of
 from gateway.imports.client import bodies, upload
 from gateway.mapreduce.api import job_runs
 from gateway.mapreduce.api.job_runs import run
-from gateway.mapreduce.api.job_sql import run_sql
 from gateway.mapreduce.data.errors import JobFailed
 from gateway.mapreduce.engine.attempts import CHUNK_BYTES
 from gateway.mapreduce.executors import deployed
@@ -25,6 +24,7 @@ from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.inputs.splits import BadFile
 from gateway.mapreduce.jobs import names, ready_made
 from gateway.mapreduce.model.job import JobSource
+from gateway.sql.job_sql import run_sql
 from tests.gateway.service.served import served
 from tests.launcher import invoke
 from underlay.security.credentials import Role

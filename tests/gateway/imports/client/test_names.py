@@ -6,10 +6,11 @@ from types import SimpleNamespace
 import pytest
 
 from gateway.imports.client.checking import InputFiles
-from gateway.mapreduce.api import job_runs, job_sql
+from gateway.mapreduce.api import job_runs
 from gateway.mapreduce.executors import deployed
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.output.diagnosis import diagnose
+from gateway.sql import job_sql
 from gateway.tables.options import TableOptions
 from tests.gateway.imports.client.list_store import answer, exported, written
 from underlay.errors import InputError

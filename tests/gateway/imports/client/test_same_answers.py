@@ -9,7 +9,6 @@ import msgspec
 import pytest
 
 from edge.observation import Observation, ObservationId
-from gateway.mapreduce.api import job_sql
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.inputs.splits import BadFile
 from gateway.mapreduce.inputs.stored.stored_view import StoredView
@@ -19,6 +18,7 @@ from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.loading.usage import wanted_of
 from gateway.mapreduce.model.job import JobSource
 from gateway.observations.validation import UNNUMBERED
+from gateway.sql import job_sql
 from gateway.storage.import_records.tables import REMAINDER_KIND
 from gateway.tables.options import TableOptions
 from tests.gateway.imports.client.list_store import answer, rows_of, written

@@ -5,10 +5,11 @@ from pathlib import Path
 import pytest
 
 from gateway.imports.client.checking import InputFiles
-from gateway.mapreduce.api import job_runs, job_sql
+from gateway.mapreduce.api import job_runs
 from gateway.mapreduce.columnar.cells import Cells
 from gateway.mapreduce.jobs import ready_made
 from gateway.observations.readings import json_value
+from gateway.sql import job_sql
 from gateway.tables.database import connect
 from gateway.tables.detecting.sniffing import COLUMNS_MAX
 from gateway.tables.options import TableOptions

@@ -12,10 +12,10 @@ from gateway.mapreduce.inputs.split_file import framed
 from gateway.mapreduce.inputs.splits import Selection
 from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.output.results import Result
-from gateway.mapreduce.sql import export, stored_source
-from gateway.mapreduce.sql.database import load_on_disk, open_database
-from gateway.mapreduce.sql.usage import QueryUsage
 from gateway.observations.readings import GAP_PAYLOAD, event_payload
+from gateway.sql import export, stored_source
+from gateway.sql.database import load_on_disk, open_database
+from gateway.sql.usage import QueryUsage
 from gateway.storage.import_records.catalogue import ImportedSource, ImportEntry, tables_of
 from gateway.tables.options import TableOptions
 from tests.gateway.imports.client.pipeline import read_and_sort
@@ -82,7 +82,7 @@ def test_columns_give_the_views_of_lines(text, irregular, tmp_path, monkeypatch)
 
 @pytest.mark.parametrize(("length", "place"), [(1, "on_disk"), (3_000_000, "memory")])
 def test_only_what_exceeds_the_memory_limit_is_loaded_again(length, place, monkeypatch):
-    monkeypatch.setattr("gateway.mapreduce.sql.database._LOADING_MEMORY_MB", 16)
+    monkeypatch.setattr("gateway.sql.database._LOADING_MEMORY_MB", 16)
     with open_database() as (database, folder):
         create = f"CREATE TABLE t AS SELECT len(list(range)) FROM range({length})"
         load_on_disk(database, folder, lambda: database.execute(create))

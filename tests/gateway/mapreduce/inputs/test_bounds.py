@@ -3,13 +3,13 @@
 import pytest
 
 from gateway.mapreduce import JobSource
-from gateway.mapreduce.api.job_sql import run_sql
 from gateway.mapreduce.data.errors import JobFailed
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.jobs import names, ready_made
 from gateway.mapreduce.loading.job_input import expected_input
 from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.model.job import with_table
+from gateway.sql.job_sql import run_sql
 from gateway.tables.options import TableOptions
 from tests.gateway.mapreduce.scene import IMPORT
 from underlay.errors import InputError

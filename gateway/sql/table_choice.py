@@ -13,9 +13,9 @@ from typing import Any, NamedTuple
 from gateway import rules
 from gateway.mapreduce.inputs.stored.imported_rows import VALUE_FIELDS
 from gateway.mapreduce.output.parquet import quoted
-from gateway.mapreduce.sql.database import distinct_names
-from gateway.mapreduce.sql.source import united
-from gateway.mapreduce.sql.usage import QueryUsage
+from gateway.sql.database import distinct_names
+from gateway.sql.source import united
+from gateway.sql.usage import QueryUsage
 from gateway.storage.import_records.tables import ImportedTable
 from underlay.diagnostics import Diagnostic
 from underlay.errors import unknown

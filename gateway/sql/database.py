@@ -12,9 +12,9 @@ import duckdb
 
 from gateway.mapreduce.output.parquet import literal
 from gateway.mapreduce.output.results import Result
-from gateway.mapreduce.sql.result_rows import with_rows
-from gateway.mapreduce.sql.usage import QueryUsage
-from gateway.mapreduce.sql.zone_rules import check_zone_rules
+from gateway.sql.result_rows import with_rows
+from gateway.sql.usage import QueryUsage
+from gateway.sql.zone_rules import check_zone_rules
 from gateway.tables.database import connect, hide_progress_bar
 from gateway.times import zone_of
 from underlay.errors import InputError

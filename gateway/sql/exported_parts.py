@@ -13,9 +13,9 @@ from typing import Any
 
 from gateway.mapreduce.columnar.scan import Piece
 from gateway.mapreduce.output.parquet import literal
-from gateway.mapreduce.sql.kept_rows import Kept
-from gateway.mapreduce.sql.source import united
 from gateway.observations.validation import UNNUMBERED, UNNUMBERED_MIN
+from gateway.sql.kept_rows import Kept
+from gateway.sql.source import united
 from gateway.tables.layout import Layout
 
 COLUMNS = {

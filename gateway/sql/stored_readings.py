@@ -13,8 +13,8 @@ from gateway.mapreduce.inputs.payload_units import unit_in_name
 from gateway.mapreduce.inputs.stored.imported_kinds import imported_kinds, live_kinds
 from gateway.mapreduce.inputs.stored.long_kinds import names_to_show
 from gateway.mapreduce.output.parquet import literal
-from gateway.mapreduce.sql.cell_table import is_present
-from gateway.mapreduce.sql.usage import QueryUsage
+from gateway.sql.cell_table import is_present
+from gateway.sql.usage import QueryUsage
 from gateway.storage.import_records.tables import ImportedTable
 from gateway.tables.columns.event_logs import EVENT_KIND
 from gateway.tables.columns.views import spelling_in

@@ -12,11 +12,11 @@ from gateway.mapreduce.data.bad_rows_limit import BadRowsLimit
 from gateway.mapreduce.inputs.splits import BadFile, InputPlan, Selection, as_bad_file
 from gateway.mapreduce.output.parquet import literal, quoted
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
-from gateway.mapreduce.sql.bad_rows import BadRows
-from gateway.mapreduce.sql.cell_table import CellTable, load_cells
-from gateway.mapreduce.sql.column_types import typed_columns
-from gateway.mapreduce.sql.database import distinct_names
-from gateway.mapreduce.sql.usage import QueryUsage
+from gateway.sql.bad_rows import BadRows
+from gateway.sql.cell_table import CellTable, load_cells
+from gateway.sql.column_types import typed_columns
+from gateway.sql.database import distinct_names
+from gateway.sql.usage import QueryUsage
 from gateway.tables import rules
 from gateway.tables.causes import once_per_cause
 from gateway.tables.columns.further_times import keeps_clock_text

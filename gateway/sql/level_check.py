@@ -8,7 +8,7 @@ from typing import Any
 from gateway.mapreduce.inputs.levels import LEVEL_COLUMN, LEVELS, LEVELS_PROBLEM, LEVELS_WARNING, level_column
 from gateway.mapreduce.inputs.splits import BadFile, InputPlan
 from gateway.mapreduce.output.parquet import quoted
-from gateway.mapreduce.sql.usage import QueryUsage
+from gateway.sql.usage import QueryUsage
 from gateway.tables.detecting.distinct import distinct_rows
 from underlay.diagnostics import Diagnostic
 

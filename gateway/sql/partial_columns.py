@@ -7,8 +7,8 @@ from difflib import get_close_matches
 
 from gateway import rules
 from gateway.mapreduce.inputs.splits import FileSplit
-from gateway.mapreduce.sql.usage import QueryUsage
 from gateway.meaning import key_of
+from gateway.sql.usage import QueryUsage
 from underlay.diagnostics import Diagnostic
 from underlay.wording import abridged_list
 

@@ -10,8 +10,8 @@ from msgspec.structs import replace
 
 from gateway.mapreduce.inputs.splits import FileSplit, as_bad_file
 from gateway.mapreduce.output.parquet import literal
-from gateway.mapreduce.sql.cell_table import CellTable
-from gateway.mapreduce.sql.usage import QueryUsage
+from gateway.sql.cell_table import CellTable
+from gateway.sql.usage import QueryUsage
 from gateway.tables.checking.doubtful_codes import about_codes, ask_about_codes
 from gateway.tables.layout import Code, Layout
 from gateway.tables.parsing.error_codes import (

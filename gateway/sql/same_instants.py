@@ -19,8 +19,8 @@ from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.model.job import JobSource
 from gateway.mapreduce.output.copies import COUNT_ALL, COUNT_ONCE
 from gateway.mapreduce.output.input_rules import describe_conflict, differing_columns
-from gateway.mapreduce.sql.source import FILE_COLUMN
-from gateway.mapreduce.sql.usage import QueryUsage
+from gateway.sql.source import FILE_COLUMN
+from gateway.sql.usage import QueryUsage
 from gateway.tables.layout import Layout
 
 _SUMMARIES = {"summarize", "pivot", "pivot_wider"}

@@ -20,9 +20,9 @@ from msgspec.structs import asdict, replace
 from gateway.mapreduce.data import keys
 from gateway.mapreduce.data.sorted_runs import frame
 from gateway.mapreduce.output.results import Result, Table
-from gateway.mapreduce.sql.result_file import ResultFile, write_rows
-from gateway.mapreduce.sql.result_lines import csv_line, json_line
-from gateway.mapreduce.sql.result_times import TIME_TYPES, periods_of, time_text
+from gateway.sql.result_file import ResultFile, write_rows
+from gateway.sql.result_lines import csv_line, json_line
+from gateway.sql.result_times import TIME_TYPES, periods_of, time_text
 from underlay.errors import InputError
 
 BATCH_CELLS = 30_000

@@ -10,8 +10,8 @@ from gateway.mapreduce.inference import QueryTrials, names_unit
 from gateway.mapreduce.inputs.splits import InputPlan
 from gateway.mapreduce.inputs.units import Conversions, UnitReport
 from gateway.mapreduce.output.parquet import literal
-from gateway.mapreduce.sql.readings import field_columns
-from gateway.mapreduce.sql.usage import QueryUsage
+from gateway.sql.readings import field_columns
+from gateway.sql.usage import QueryUsage
 
 
 def may_convert(query: str) -> bool:

@@ -19,10 +19,10 @@ from functools import cached_property
 from msgspec.structs import replace
 
 from gateway.mapreduce.output.parquet import literal, quoted
-from gateway.mapreduce.sql.cell_table import CellTable, is_present
-from gateway.mapreduce.sql.database import distinct_names
-from gateway.mapreduce.sql.source_codes import without_codes
-from gateway.mapreduce.sql.usage import QueryUsage
+from gateway.sql.cell_table import CellTable, is_present
+from gateway.sql.database import distinct_names
+from gateway.sql.source_codes import without_codes
+from gateway.sql.usage import QueryUsage
 from gateway.tables import rules
 from gateway.tables.columns.column_types import type_of
 from gateway.tables.columns.further_times import (

@@ -25,14 +25,14 @@ import msgspec
 from gateway.mapreduce.inputs.stored.imported_rows import VALUE_FIELDS, Exported, RowBuilder, TableRow
 from gateway.mapreduce.output.parquet import literal
 from gateway.mapreduce.output.results import Result
-from gateway.mapreduce.sql.cell_table import CellTable
-from gateway.mapreduce.sql.column_types import typed_columns
-from gateway.mapreduce.sql.database import distinct_names, load_on_disk
 from gateway.mapreduce.sql.export import write_export
-from gateway.mapreduce.sql.plain_rows import create_templates, rebuild_plain
-from gateway.mapreduce.sql.readings import field_columns, readings_of_export
-from gateway.mapreduce.sql.table_choice import LIVE, about_union, create_source, related
-from gateway.mapreduce.sql.usage import QueryUsage
+from gateway.sql.cell_table import CellTable
+from gateway.sql.column_types import typed_columns
+from gateway.sql.database import distinct_names, load_on_disk
+from gateway.sql.plain_rows import create_templates, rebuild_plain
+from gateway.sql.readings import field_columns, readings_of_export
+from gateway.sql.table_choice import LIVE, about_union, create_source, related
+from gateway.sql.usage import QueryUsage
 from gateway.storage.import_records.tables import REMAINDER_KIND, ImportedTable
 from gateway.tables.layout import Layout
 from gateway.tables.options import TableOptions

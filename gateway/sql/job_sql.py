@@ -46,22 +46,22 @@ from gateway.mapreduce.model.job import (
 from gateway.mapreduce.output.copies import COUNT_ALL, COUNT_ONCE, dropped_copies
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.unknown_names import listed_names
-from gateway.mapreduce.sql.any_table import plan_source
-from gateway.mapreduce.sql.database import check_query, open_database, run_query, sql_zone
 from gateway.mapreduce.sql.export import export_source
 from gateway.mapreduce.sql.exported_parts import make_table
-from gateway.mapreduce.sql.file_changes import unchanged
-from gateway.mapreduce.sql.level_check import about_levels
-from gateway.mapreduce.sql.partial_columns import about_partial_columns
-from gateway.mapreduce.sql.readings import readings_of_export, readings_of_files
-from gateway.mapreduce.sql.same_instants import aggregates, check_conflicts, ignores_copies
-from gateway.mapreduce.sql.series_warnings import relevant_warnings
-from gateway.mapreduce.sql.source import FILE_COLUMN, source_of_files
-from gateway.mapreduce.sql.source_codes import check_query_codes
-from gateway.mapreduce.sql.stored_readings import fill_units, show_full_kinds, spell_as_in_query
-from gateway.mapreduce.sql.stored_source import views_of_store
-from gateway.mapreduce.sql.unit_check import may_convert, needed_conversions
-from gateway.mapreduce.sql.usage import QueryUsage, without_comments
+from gateway.sql.any_table import plan_source
+from gateway.sql.database import check_query, open_database, run_query, sql_zone
+from gateway.sql.file_changes import unchanged
+from gateway.sql.level_check import about_levels
+from gateway.sql.partial_columns import about_partial_columns
+from gateway.sql.readings import readings_of_export, readings_of_files
+from gateway.sql.same_instants import aggregates, check_conflicts, ignores_copies
+from gateway.sql.series_warnings import relevant_warnings
+from gateway.sql.source import FILE_COLUMN, source_of_files
+from gateway.sql.source_codes import check_query_codes
+from gateway.sql.stored_readings import fill_units, show_full_kinds, spell_as_in_query
+from gateway.sql.stored_source import views_of_store
+from gateway.sql.unit_check import may_convert, needed_conversions
+from gateway.sql.usage import QueryUsage, without_comments
 from gateway.storage.import_records.catalogue import fetch_catalogue, tables_of
 from gateway.storage.import_records.tables import ImportedTable
 from gateway.tables.columns.time_columns import NoTimeColumn

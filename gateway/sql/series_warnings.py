@@ -10,7 +10,7 @@ from typing import Any
 
 from gateway.mapreduce.compute.stored_series import MIXES_UNITS, about_series
 from gateway.mapreduce.inputs.stored.imported_kinds import imported_kinds
-from gateway.mapreduce.sql.usage import QueryUsage
+from gateway.sql.usage import QueryUsage
 from gateway.storage.import_records.tables import ImportedTable
 from underlay.diagnostics import Diagnostic
 

@@ -11,7 +11,7 @@ from collections.abc import Mapping
 import msgspec
 
 from gateway.mapreduce.output.parquet import literal
-from gateway.mapreduce.sql.result_times import TIME_TYPES
+from gateway.sql.result_times import TIME_TYPES
 from gateway.tables.formulas import FORMULA
 
 _FORMULA = "^(?:" + FORMULA.pattern.replace(r"\s", r"[\t-\r\x1c-\x1f\x85\pZ]") + ")"
