@@ -47,9 +47,9 @@ from gateway.mapreduce.output.copies import COUNT_ALL, COUNT_ONCE, dropped_copie
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.unknown_names import listed_names
 from gateway.mapreduce.sql.export import export_source
-from gateway.mapreduce.sql.exported_parts import make_table
 from gateway.sql.any_table import plan_source
 from gateway.sql.database import check_query, open_database, run_query, sql_zone
+from gateway.sql.exported_parts import make_table
 from gateway.sql.file_changes import unchanged
 from gateway.sql.level_check import about_levels
 from gateway.sql.partial_columns import about_partial_columns

@@ -28,9 +28,9 @@ from gateway.mapreduce.model.job import JobSource
 from gateway.mapreduce.output.parquet import literal, quoted
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.sql.export import json_line, plain_batches, write_export
-from gateway.mapreduce.sql.exported_parts import COLUMNS, ExportedParts, create_table, field_names, make_table
 from gateway.mapreduce.sql.plain_readings import load_plain
 from gateway.sql.bad_rows import BadRows
+from gateway.sql.exported_parts import COLUMNS, ExportedParts, create_table, field_names, make_table
 from gateway.sql.kept_rows import Keeper
 
 FIELDS_MAX = 200

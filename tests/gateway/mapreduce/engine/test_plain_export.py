@@ -12,8 +12,9 @@ from gateway.mapreduce.inputs.split_file import framed
 from gateway.mapreduce.inputs.splits import Selection
 from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.output.results import Result
+from gateway.mapreduce.sql import export
 from gateway.observations.readings import GAP_PAYLOAD, event_payload
-from gateway.sql import export, stored_source
+from gateway.sql import stored_source
 from gateway.sql.database import load_on_disk, open_database
 from gateway.sql.usage import QueryUsage
 from gateway.storage.import_records.catalogue import ImportedSource, ImportEntry, tables_of
