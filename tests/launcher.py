@@ -17,7 +17,7 @@ MAIN = "from birdhouse.cli import main; main()"
 
 def invoke(arguments, **options):
     """Run the command within this process. The options and the result are those of `CliRunner.invoke`."""
-    from birdhouse.cli import app
+    from birdhouse.cli.app import app
 
     return CliRunner().invoke(
         app, arguments if isinstance(arguments, str) else list(map(str, arguments)), **options

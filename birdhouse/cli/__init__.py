@@ -1,6 +1,7 @@
 """The `birdhouse` command. It parses arguments and prints results; the other packages do the work.
 
-Start with `app`, which lists each command with its module. Modules whose names end in `tables` print results.
+Start with `commands`, which lists each command with its module; `app` has them all loaded.
+Modules whose names end in `tables` print results.
 
 - Where are the commands? `experiments`, `service`, `analysis` (`data` and `job`), `store` (`kv`) and `doctor`
 - Which options do commands share? `options`, `settings`, `tokens`
@@ -36,8 +37,8 @@ try:
 
     claim_packages()  # must run before our packages are first imported
 
-    from birdhouse.cli.app import app
-    from birdhouse.cli.startup import loading, narrowed
+    from birdhouse.cli.commands import build_app
+    from birdhouse.cli.startup import loading
     from birdhouse.cli.sudo import disable_bytecode
     from underlay.kernel.system import POSIX
 except KeyboardInterrupt:
@@ -55,8 +56,8 @@ def main() -> NoReturn:
         signal.signal(signal.SIGHUP, _hang_up)
     try:
         with loading():
-            command = get_command(narrowed(app, sys.argv[1:]))
-        command(obj=app)
+            command = get_command(build_app(sys.argv[1:]))
+        command(obj=build_app)
     except KeyboardInterrupt:
         _exit_interrupted()
     finally:

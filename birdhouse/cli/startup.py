@@ -5,11 +5,8 @@ from __future__ import annotations
 import gc
 import os
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from contextlib import contextmanager
-from copy import copy
-
-import typer
 
 _BLAS_THREADS = "OPENBLAS_NUM_THREADS"
 
@@ -36,25 +33,3 @@ def loading() -> Iterator[None]:
             gc.freeze()
         if gc_was_enabled:
             gc.enable()
-
-
-def narrowed(app: typer.Typer, arguments: Sequence[str]) -> typer.Typer:
-    """Return a copy of `app` with only the command that the first argument names, or else `app` itself.
-
-    This saves time, because Typer builds the parser of every command before it looks at the arguments.
-    """
-    if not arguments:
-        return app
-    wanted_name = arguments[0]
-    narrow_app = copy(app)
-    narrow_app.registered_groups = [group for group in app.registered_groups if group.name == wanted_name]
-    narrow_app.registered_commands = []
-    for command in app.registered_commands:
-        if not command.callback:
-            continue
-        name = command.name or command.callback.__name__
-        if name == wanted_name:
-            narrow_app.registered_commands.append(command)
-    if narrow_app.registered_groups or narrow_app.registered_commands:
-        return narrow_app
-    return app

@@ -112,7 +112,7 @@ def _related_commands_with(flag: str, ctx: Any) -> list[str]:
         return []
     group = ctx.parent.command
     if ctx.parent.parent is None and ctx.obj is not None:
-        group = get_command(ctx.obj)  # `main` has built only the command that runs, and passes the whole app
+        group = get_command(ctx.obj())  # `main` has built only the command that runs, and passes `build_app`
     related = []
     for name, command in _subcommands(group).items():
         has_flag = any(flag in parameter.opts for parameter in command.params)

@@ -170,6 +170,7 @@ def _add_fault_options() -> None:
 
 
 _add_fault_options()
+fault_command = with_diagnostics(fault)  # only now is the signature complete
 
 
 def exec_(

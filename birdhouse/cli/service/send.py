@@ -6,7 +6,7 @@ import os
 import sys
 from contextlib import closing
 from pathlib import Path
-from typing import Annotated, Any
+from typing import Annotated
 
 import typer
 
@@ -15,9 +15,6 @@ from birdhouse.cli.service.importing import showing_status
 from birdhouse.cli.startup import loading
 from birdhouse.cli.tokens import DEFAULT_URL, CaOption, DirOption, TokenFileOption, TokenOption, api_client
 from underlay.errors import InputError
-
-CONTEXT_SETTINGS: dict[str, Any] = {"default_map": {"at": []}}
-"""`--at` declares its released default, an empty string. A repeatable option needs that as an empty list."""
 
 
 def send(

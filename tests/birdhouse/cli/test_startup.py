@@ -10,7 +10,8 @@ import pytest
 from typer.main import get_command
 
 from birdhouse.cli.app import app
-from birdhouse.cli.startup import loading, narrowed
+from birdhouse.cli.commands import build_app
+from birdhouse.cli.startup import loading
 from tests.topologies.running.small_spec import SPEC
 from tools.make_reference import events
 from topologies.faults.conditions import UNWATCHABLE
@@ -73,9 +74,9 @@ def test_a_new_process_knows_every_event_that_can_trigger_a_fault():
 def test_only_the_named_command_is_built():
     names = list(get_command(app).commands)
     for name in names:
-        assert list(get_command(narrowed(app, [name, "run"])).commands) == [name]
+        assert list(get_command(build_app([name, "run"])).commands) == [name]
     for arguments in ([], ["--help"], ["chekc"], ["exec_"]):
-        assert narrowed(app, arguments) is app
+        assert list(get_command(build_app(arguments)).commands) == names
 
 
 @pytest.mark.parametrize("threads", [None, "4"])

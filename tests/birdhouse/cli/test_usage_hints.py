@@ -8,7 +8,7 @@ from typer.main import get_command
 from typer.testing import CliRunner
 
 from birdhouse.cli.app import app
-from birdhouse.cli.startup import narrowed
+from birdhouse.cli.commands import build_app
 from gateway.mapreduce import jobs
 from topologies import figures
 from topologies.spec.profiles import link_profiles
@@ -61,6 +61,6 @@ def test_everything_that_a_usual_word_points_to_exists():
 )
 def test_a_guess_is_refused_with_a_hint(guess, hint):
     arguments = guess.split()
-    result = CliRunner().invoke(narrowed(app, arguments), arguments, obj=app)
+    result = CliRunner().invoke(build_app(arguments), arguments, obj=build_app)
     assert result.exit_code == 2
     assert hint in result.stderr

@@ -11,7 +11,7 @@ from matplotlib.text import Text
 from typer.testing import CliRunner
 
 import birdhouse
-from birdhouse.cli import app
+from birdhouse.cli.app import app
 from gateway.mapreduce.output.results import Table
 from tests.topologies.reporting.rows import run
 from topologies.reporting.charts.images import PAGE_INCHES, drawable_title, image_bytes
