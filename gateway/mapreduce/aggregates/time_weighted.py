@@ -1,7 +1,7 @@
 """Means and integrals over time, for sensors that report only changes: a value holds until the next one.
 
 A window's own readings give only the `Span` from the first to the last of them. What held before that is in
-an earlier window, so `model.filling` passes the spans of a series through a `HeldValue`, in order.
+an earlier window, so `model.carrying` passes the spans of a series through a `HeldValue`, in order.
 All arithmetic is exact, and the result is rounded once.
 """
 

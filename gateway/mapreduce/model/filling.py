@@ -1,4 +1,4 @@
-"""Adds rows for windows without readings, and carries time-weighted values from window to window.
+"""Adds rows for windows without readings, and passes all windows through `carrying`.
 
 A *series* is a key without its window. All windows of a series go to one reducer, which sees them in order.
 The added rows are therefore part of the result and of its checksum.
@@ -6,38 +6,31 @@ The added rows are therefore part of the result and of its checksum.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from itertools import chain, groupby, pairwise, tee
+from itertools import chain, groupby
 from math import inf, isfinite, nan
-from operator import itemgetter
 from typing import Any, NamedTuple
 from zlib import crc32
 
 from gateway.mapreduce.aggregates.direction import direction_between
 from gateway.mapreduce.aggregates.increase import Increase
-from gateway.mapreduce.aggregates.time_weighted import (
-    Coverage,
-    Incident,
-    Period,
-    Span,
-    TimeWeighted,
-    carrier_of,
-)
+from gateway.mapreduce.aggregates.time_weighted import Incident, Period, Span, TimeWeighted
 from gateway.mapreduce.aggregates.windows import EARLIER, LATER, Windows
 from gateway.mapreduce.data import keys
 from gateway.mapreduce.data.sorted_runs import Pair
 from gateway.mapreduce.facts import Tally
+from gateway.mapreduce.model.carrying import CarriedColumns, Row, Rows
 from gateway.mapreduce.model.grouping import IN_RADIANS, LAST_READINGS
 from gateway.mapreduce.model.operators import BadValue, pack_value, unpack_value
 
 METHODS = ("empty", "previous", "last", "linear")
 GAP_WINDOWS_MAX = 1_000_000
 """A longer gap usually comes from a wrong time, such as 1970, and would fill the disk."""
+_NOTES = (LAST_READINGS, IN_RADIANS)
+"""The cells that `Grouping` adds to a row only for this module."""
 _NAME_MAX = 100
 """The most characters of a series' name in a report, which must fit in a message."""
-
-Row = dict[str, Any]
 
 
 class _Window(NamedTuple):
@@ -46,6 +39,37 @@ class _Window(NamedTuple):
     continues: bool
     """Whether the series has records after this window."""
     incidents: tuple[Incident, ...] = ()
+
+
+class _Edge(NamedTuple):
+    """One end of a gap: a window with readings, or a bound of the job."""
+
+    time_s: float
+    row: Row | None = None
+    in_radians: Sequence[str] = ()
+    """The columns of directions that the row has in radians."""
+
+
+class _Series:
+    """Separates the windows of a series from what lies outside the job's bounds.
+
+    A time-weighted job also reads the readings before `since` and after `until`. They reach the reducer
+    as a first and a last row, with the starts `EARLIER` and `LATER`.
+    """
+
+    def __init__(self, rows: Rows) -> None:
+        start, row = first = next(rows)
+        self.earlier = row if start == EARLIER else None
+        self.has_later = False
+        """It is known once `windows` has ended."""
+        self._rows = rows if start == EARLIER else chain([first], rows)
+
+    def windows(self) -> Rows:
+        for start, row in self._rows:
+            if start == LATER:
+                self.has_later = True
+            else:
+                yield start, row
 
 
 def fill_method(given: str | float) -> str | float:
@@ -113,41 +137,39 @@ class Filling:
         if tallies is None:
             tallies = {}
         unpacked: Iterator[tuple[Any, Row]] = ((keys.unpack(key), unpack_value(row)) for key, row in rows)
-        for series, keyed_rows in groupby(unpacked, _series_of):
-            windows = self._all_windows(series, keyed_rows, watermark_s)
+        for key, keyed_rows in groupby(unpacked, _series_of):
+            own_rows = ((full_key[-1], row) for full_key, row in keyed_rows)
             if self.time_weighted:
-                windows = self._weighted(windows, watermark_s)
-            name = " ".join(map(str, series))[:_NAME_MAX]
+                windows = self._weighted_windows(key, own_rows, watermark_s)
+            else:
+                windows = self._all_windows(key, _Series(own_rows), watermark_s)
+            name = " ".join(map(str, key))[:_NAME_MAX]
             for window in windows:
                 for what, time_s, detail in window.incidents:
                     tallies[what] = tallies.get(what, Tally()) + Tally(1, ((float(time_s), name, detail),))
-                yield keys.pack((*series, window.start)), pack_value(window.row)
+                yield keys.pack((*key, window.start)), pack_value(window.row)
 
-    def _all_windows(
-        self, series: tuple[Any, ...], keyed_rows: Iterable[tuple[Any, Row]], watermark_s: float
-    ) -> Iterator[_Window]:
-        before: tuple[float, Row | None] = (self.since_s, None)
-        rows = ((key[-1], row) for key, row in keyed_rows)
-        end: tuple[float, Row] = (LATER, {})
-        for (start, row), (next_start, next_row) in pairwise(chain(rows, [end])):
-            # The rows at `EARLIER` and `LATER` hold readings from outside the bounds. They are not windows.
-            if start == LATER:
-                yield _Window(start, row, continues=False)
-                return
-            last_readings = row.pop(LAST_READINGS, {})
-            units = {IN_RADIANS: row.pop(IN_RADIANS)} if IN_RADIANS in row else {}
-            if start != EARLIER:
-                for added in self._gap(series, before, (start, row | units), watermark_s):
-                    yield _Window(*added, continues=True)
-                before = start, row | last_readings | units
-            end_s = self._end_s(row)
-            continues = bool(next_row)
-            yield _Window(start, row, continues)
-            if next_start == LATER:
-                # If all readings are earlier than `since_s`, only their row tells which columns there are.
-                template = row if start == EARLIER else None
-                for added in self._gap(series, before, (end_s, template), watermark_s):
-                    yield _Window(*added, continues=continues)
+    def _all_windows(self, key: tuple[Any, ...], series: _Series, watermark_s: float) -> Iterator[_Window]:
+        """The windows with readings, and those before, between and after them."""
+        left = _Edge(self.since_s)
+        windows = series.windows()
+        following = next(windows, None)
+        while following:
+            (start, row), following = following, next(windows, None)
+            last_readings, in_radians = row.pop(LAST_READINGS, {}), row.pop(IN_RADIANS, ())
+            for added in self._gap(key, left, _Edge(start, row, in_radians), watermark_s):
+                yield _Window(*added, continues=True)
+            yield _Window(start, row, continues=following is not None or series.has_later)
+            left = _Edge(start, row | last_readings, in_radians)
+        if left.row:
+            right = _Edge(self._end_s(left.row))
+        elif series.earlier:  # only this row tells which columns there are
+            columns = {name: cell for name, cell in series.earlier.items() if name not in _NOTES}
+            right = _Edge(self._end_s(columns), columns)
+        else:
+            return
+        for added in self._gap(key, left, right, watermark_s):
+            yield _Window(*added, continues=series.has_later)
 
     def _end_s(self, last_row: Row) -> float:
         """Up to when rows are added after a series' last one. Its last interval may span several windows."""
@@ -156,84 +178,56 @@ class Filling:
         times_s = [Span(*last_row[name]).last_s for name, _ in self.time_weighted if last_row[name]]
         return max(times_s, default=inf) - self.windows.lag_s + self.windows.interval_s
 
-    def _weighted(self, windows: Iterable[_Window], watermark_s: float) -> Iterator[_Window]:
-        """Replace the summaries in the rows of one series by their results."""
-        carriers = {
-            name: carrier_of(aggregate, self.windows.gap_max_s) for name, aggregate in self.time_weighted
-        }
-        lag_s = self.windows.lag_s
-        if self.reads_counters:
-            for name, carrier in carriers.items():
-                windows, ahead = tee(windows)
-                carrier.look_ahead(map(itemgetter(name), (window.row for window in ahead)))
-                del ahead  # a copy that nobody reads would keep all rows in memory
-        coverages = [name for name, aggregate in self.time_weighted if isinstance(aggregate, Coverage)]
-        counters = [name for name, aggregate in self.time_weighted if isinstance(aggregate, Increase)]
-        has_only_counters = bool(counters) and len(counters) + len(coverages) == len(carriers)
-        for start, row, continues, _ in windows:
-            if start == LATER or self.windows.is_open(start, watermark_s):
+    def _weighted_windows(self, key: tuple[Any, ...], rows: Rows, watermark_s: float) -> Iterator[_Window]:
+        """`_all_windows` with the results of the time-weighted columns, until one waits for late records."""
+        windows = self.windows
+        columns = CarriedColumns(self.time_weighted, windows)
+        series = _Series(columns.looking_ahead(rows))
+        if series.earlier:  # this sets the values that hold at `since_s`
+            columns.advance(
+                Period(self.since_s, self.since_s, windows.size_s, ends_data=False), series.earlier
+            )
+        for start, row, continues, _ in self._all_windows(key, series, watermark_s):
+            if windows.is_open(start, watermark_s):
                 return
-            if start == EARLIER:
-                period = Period(self.since_s, self.since_s, self.windows.size_s, ends_data=False)
-            else:
-                end_s = self.windows.end(start)
-                period = Period(
-                    start_s=max(start, self.since_s) + lag_s,
-                    end_s=min(end_s, self.until_s) + lag_s,
-                    window_s=end_s - start,
-                    ends_data=not continues and self.until_s == inf and not self.windows.interval_s,
-                    spreads_steps=self.method == "linear",
-                )
-            results = {name: carrier.advance(period, row[name]) for name, carrier in carriers.items()}
-            if start == EARLIER:
-                continue
-            if has_only_counters:  # a count does not hold as other values do
-                counted_share = max(carriers[name].coverage for name in counters)
-                results |= {name: min(carriers[name].coverage, counted_share) for name in coverages}
-            incidents = [incident for carrier in carriers.values() for incident in carrier.incidents]
-            coverage = min(carrier.coverage for carrier in carriers.values())
-            if coverage < 1:
-                incidents.append(Incident("partial", start, f"{int(100 * coverage)} %"))
-            elif not (continues or has_only_counters or self.windows.interval_s):
-                last_s = min(carrier.last_s for carrier in carriers.values())
-                if period.end_s - last_s > period.window_s / 2:
-                    incidents.append(Incident("partial", start, "last value held"))
-            yield _Window(start, row | results, continues, tuple(incidents))
+            end_s = windows.end(start)
+            period = Period(
+                start_s=max(start, self.since_s) + windows.lag_s,
+                end_s=min(end_s, self.until_s) + windows.lag_s,
+                window_s=end_s - start,
+                ends_data=not continues and self.until_s == inf and not windows.interval_s,
+                spreads_steps=self.method == "linear",
+            )
+            results = columns.advance(period, row)
+            yield _Window(
+                start, results, continues, tuple(columns.incidents(start, period, is_last=not continues))
+            )
 
-    def _gap(
-        self,
-        series: tuple[Any, ...],
-        before: tuple[float, Row | None],
-        after: tuple[float, Row | None],
-        watermark_s: float,
-    ) -> Iterator[tuple[float, Row]]:
-        """Yield the added rows between two (time, row) pairs. At a bound, the row may be None."""
-        left_s, left = before
-        right_s, right = after
+    def _gap(self, key: tuple[Any, ...], left: _Edge, right: _Edge, watermark_s: float) -> Rows:
+        """Yield the added rows between two edges."""
         # Without `since` or `until`, nothing is added before the first row or after the last.
-        if not isfinite(right_s - left_s):
+        if not isfinite(right.time_s - left.time_s):
             return
         windows = self.windows
-        if left is None:
-            start = windows.starts(left_s + windows.lag_s)[-1]  # the earliest window that contains `since_s`
+        if left.row is None:
+            start = windows.starts(left.time_s + windows.lag_s)[-1]  # the earliest window with `since_s`
         else:
-            start = windows.next_start(left_s)
-        missing = (right_s - start) / windows.slide_s
+            start = windows.next_start(left.time_s)
+        missing = (right.time_s - start) / windows.slide_s
         if missing > GAP_WINDOWS_MAX:
             raise BadValue(
-                f"{series} has a gap of {missing:,.0f} windows after t_event {left_s:.0f} (at most "
+                f"{key} has a gap of {missing:,.0f} windows after t_event {left.time_s:.0f} (at most "
                 f"{GAP_WINDOWS_MAX:,} are filled); use longer windows, or set since and until"
             )
-        method = self.method if right_s - start <= windows.gap_max_s else "empty"
+        method = self.method if right.time_s - start <= windows.gap_max_s else "empty"
         unfilled: Row = dict.fromkeys(self.counts, 0) | {name: None for name, _ in self.time_weighted}
-        while start < right_s and not windows.is_open(start, watermark_s):
+        while start < right.time_s and not windows.is_open(start, watermark_s):
             share = 0.0
-            if left and right:
-                share = (start - left_s) / (right_s - left_s)
-            row = _filled(method, left, right, share) | unfilled
-            row.pop(IN_RADIANS, None)
+            if left.row and right.row:
+                share = (start - left.time_s) / (right.time_s - left.time_s)
+            row = _filled(method, left.row, right.row, share) | unfilled
             for name in self.directions:
-                if method == "linear" and left and right and row[name] is not None:
+                if method == "linear" and row[name] is not None:
                     row[name] = _filled_direction(name, left, right, share)
             yield start, row
             start = windows.next_start(start)
@@ -244,12 +238,12 @@ def _series_of(keyed_row: tuple[Any, Row]) -> Any:
     return key[:-1]
 
 
-def _filled_direction(name: str, left: Row, right: Row, share: float) -> float | None:
-    """Interpolate a column of directions. None if the rows have different units."""
-    in_radians = name in left.get(IN_RADIANS, ())
-    if in_radians != (name in right.get(IN_RADIANS, ())):
+def _filled_direction(name: str, left: _Edge, right: _Edge, share: float) -> float | None:
+    """Interpolate a column of directions. None if a row is missing, or the rows have different units."""
+    in_radians = name in left.in_radians
+    if not left.row or not right.row or in_radians != (name in right.in_radians):
         return None
-    return direction_between(left[name], right[name], share, in_radians=in_radians)
+    return direction_between(left.row[name], right.row[name], share, in_radians=in_radians)
 
 
 def _filled(method: str | float, left: Any, right: Any, share: float) -> Any:
