@@ -1,13 +1,16 @@
 """The bad records of one attempt at a map task.
 
-One bad record should not fail a job over millions. But a record that raises may already have changed some of
-its key's aggregates, and its failure may be a passing one. So an attempt with new failures is discarded, and
-reports the records that failed. The next attempt gets them as `suspects`. It tries each on an empty collector
-first, and leaves it out if it fails again. A record that kills the process cannot be reported; the progress
-file names it. After the second death it is not tried again (`skip`).
+An attempt leaves out three things, each with its own limit:
 
-The input's own bad rows (see `bad_rows_limit`) need no second attempt. A task only counts them, because their
-limit is a share of the whole input.
+- A *failed record* has made the job's code raise or crash. A task allows `Job.failed_records_max` of them.
+- A *bad row* is the input's fault, such as text among numbers. A task only counts these, because their limit
+  is a share of the whole input (`bad_rows_limit`). If a job states only `bad_records_max`, they fail instead.
+- A *row without a time* has no limit here.
+
+A record that raises may already have changed some of its key's aggregates, and its failure may be a passing
+one. So an attempt with new failures is discarded, and reports them. The next attempt gets them as `suspects`.
+It tries each on an empty collector first, and leaves it out if it fails again. A record that kills the
+process cannot be reported; the progress file names it. After the second death it is not tried again (`skip`).
 
 Source: OSDI 2004, §4.6 (skipping bad records).
 """
@@ -40,6 +43,19 @@ class BadValue(Exception):
     """A built-in aggregate has refused a value, and other aggregates may already have taken its record."""
 
 
+class _Rows:
+    """A number of rows, with the first as examples."""
+
+    def __init__(self) -> None:
+        self.count = 0
+        self.examples: list[BadRecord] = []
+
+    def add(self, place: str, error: str) -> None:
+        self.count += 1
+        if len(self.examples) < SAMPLES_MAX:
+            self.examples.append(BadRecord(_NO_INDEX, place, error))
+
+
 class LeftOut:
     """Counts what an attempt leaves out, and ends the attempt if that is too much.
 
@@ -56,46 +72,36 @@ class LeftOut:
         self.skips_bad_values = self._has_row_limit and is_built_in
         self.suspects: Container[int] = range(maxsize) if tries_all else request.suspects
         self.failing: list[BadRecord] = []
-        """Records that failed for the first time."""
-        self._bad: list[BadRecord] = []
-        """Records that are left out."""
-        self.rows_without_time = 0
-        """Rows that are left out, but do not count towards `bad_records_max`."""
-        self._examples_without_time: list[BadRecord] = []
-        self.bad_rows = 0
-        self._bad_row_examples: list[BadRecord] = []
-        self._unread_rows = 0
-        """The bad rows that never became records."""
+        """The records that have failed for the first time."""
+        self._failed: list[BadRecord] = []
+        """The records that have failed for good."""
+        self.bad_rows = _Rows()
+        self.rows_without_time = _Rows()
+        self.unread = 0
+        """How many of all these never became records, so that the attempt has not counted them."""
         self.records_at_limit = 0
         """How many records had been read when too many were bad, or 0."""
 
     @property
     def count(self) -> int:
-        return len(self._bad) + self.bad_rows
+        return len(self._failed) + self.bad_rows.count
 
     @property
     def examples(self) -> tuple[BadRecord, ...]:
-        return (*self._bad, *self._bad_row_examples, *self._examples_without_time)[:SAMPLES_MAX]
-
-    @property
-    def unread(self) -> int:
-        """The rows that the attempt has not counted as records."""
-        return self._skipped_records() + self._unread_rows + self.rows_without_time
+        return (*self._failed, *self.bad_rows.examples, *self.rows_without_time.examples)[:SAMPLES_MAX]
 
     def on_skipped(self, where: str, why: str) -> None:
         """A reader has skipped a row."""
-        error = f"{where}: {why}"
-        if why != NO_TIME:
-            self.skip_row(where, error)
-            return
-        self.rows_without_time += 1
-        if len(self._examples_without_time) < SAMPLES_MAX:
-            self._examples_without_time.append(BadRecord(_NO_INDEX, where, error))
+        if why == NO_TIME:
+            self.unread += 1
+            self.rows_without_time.add(where, f"{where}: {why}")
+        else:
+            self.skip_row(where, f"{where}: {why}")
 
     def on_crashed(self, index: int, place: str) -> None:
         """A record is skipped, because it has ended two earlier attempts."""
         why = f"it crashed or exceeded deadline_s = {self._job.deadline_s:g}"
-        self._bad.append(BadRecord(index, place, f"the process died twice at the record {place}: {why}"))
+        self._failed.append(BadRecord(index, place, f"the process died twice at the record {place}: {why}"))
 
     def on_error(self, index: int, place: str, error: Exception) -> None:
         """The job has raised `error` for a record."""
@@ -109,34 +115,35 @@ class LeftOut:
         if self.skips_bad_values and isinstance(cause, Unsuitable):
             if index not in self.suspects:
                 raise BadValue
-            self._count_bad_row(place, bad.error)
+            self.bad_rows.add(place, bad.error)
         elif index in self._request.suspects:
-            self._bad.append(bad)
+            self._failed.append(bad)
         else:
             self.failing.append(bad)
-        if len(self.failing) + len(self._bad) > self._job.failed_records_max:
+        if len(self.failing) + len(self._failed) > self._job.failed_records_max:
             self.records_at_limit = index + 1
             raise TooManyBadRecords
 
     def skip_row(self, place: str, error: str) -> None:
         """Leave out a bad row that is not counted as a record."""
         if self._has_row_limit:
-            self._unread_rows += 1
-            self._count_bad_row(place, error)
+            self.unread += 1
+            self.bad_rows.add(place, error)
         else:
             self.skip_record(place, error)
 
     def skip_record(self, place: str, error: str) -> None:
         """Leave out a record at once, without a second attempt."""
-        self._bad.append(BadRecord(_NO_INDEX, place, error))
-        if len(self._bad) > self._job.failed_records_max:
+        self.unread += 1
+        self._failed.append(BadRecord(_NO_INDEX, place, error))
+        if len(self._failed) > self._job.failed_records_max:
             self.records_at_limit = self._progress[0] + 1
             raise TooManyBadRecords
 
     def failure(self, records: int) -> Mapped | None:
         """The outcome of an attempt that has counted `records`, if it must be repeated or fails the job."""
-        records += self._skipped_records()
-        failed = len(self.failing) + len(self._bad)
+        records += sum(bad.index == _NO_INDEX for bad in self._failed)
+        failed = len(self.failing) + len(self._failed)
         if failed > self._job.failed_records_max:
             return self._fatal_outcome(failed, records)
         if not self.failing:
@@ -150,7 +157,7 @@ class LeftOut:
         )
 
     def _fatal_outcome(self, failed: int, records: int) -> Mapped:
-        example = self.failing[0] if self.failing else self._bad[0]
+        example = self.failing[0] if self.failing else self._failed[0]
         if failed == records:
             share = "all"
         else:
@@ -164,11 +171,3 @@ class LeftOut:
             bad=tuple(self.failing[:SAMPLES_MAX]),
             bad_count=failed,
         )
-
-    def _skipped_records(self) -> int:
-        return sum(1 for bad in self._bad if bad.index == _NO_INDEX)
-
-    def _count_bad_row(self, place: str, error: str) -> None:
-        self.bad_rows += 1
-        if len(self._bad_row_examples) < SAMPLES_MAX:
-            self._bad_row_examples.append(BadRecord(_NO_INDEX, place, error))

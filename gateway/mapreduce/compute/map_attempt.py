@@ -365,8 +365,8 @@ class MapAttempt:
             suspect_series=self._series.warnings(),
             misuses=counters.misuses | self._globals.misuses(),
             headings=self._job.imported.headings,
-            rows_without_time=self._left_out.rows_without_time,
-            bad_rows=self._left_out.bad_rows,
+            rows_without_time=self._left_out.rows_without_time.count,
+            bad_rows=self._left_out.bad_rows.count,
             lines=self._lines,
         )
         return with_format_facts(
