@@ -25,6 +25,7 @@ from bisect import bisect_left
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
+from enum import Enum, auto
 from itertools import accumulate, chain, groupby
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -106,12 +107,20 @@ class SlotVersion(NamedTuple):
     last_deletion: int
 
 
+class _Count(Enum):
+    """What the spans of a slot are worth."""
+
+    VALID = auto()
+    """They hold for as long as the slot keeps its version."""
+    PROVISIONAL = auto()
+    """They serve for now, but the slot needs another visit."""
+
+
 @dataclass(slots=True)
 class _SlotState:
     version: SlotVersion
     rebuild_at_s: float
-    current: bool = False
-    """Whether the spans hold for as long as the slot has this version."""
+    count: _Count = _Count.PROVISIONAL
     spans: dict[bytes, list[Span]] = field(default_factory=dict)
     blocks: dict[bytes, list[BlockSpan]] = field(default_factory=dict)
     checked_pages: set[bytes] = field(default_factory=set)
@@ -147,8 +156,8 @@ class Census:
         The total would then be too high. Passes are therefore repeated until one finds no new deletion.
         """
         for number in range(_PASSES_MAX):
-            visited_any = yield from self._update(sweep, first_pass=number == 0)
-            if not visited_any:
+            visited_slots = yield from self._update(sweep, first_pass=number == 0)
+            if not visited_slots:
                 break
         return list(self._series(sweep))
 
@@ -157,7 +166,7 @@ class Census:
 
         This is needed because overwriting a key keeps the slot's version.
         """
-        self._slots[slot].current = False
+        self._slots[slot].count = _Count.PROVISIONAL
 
     def _series(self, sweep: Sweep) -> Iterator[Series]:
         for number, state in self._slots.items():
@@ -165,9 +174,9 @@ class Census:
                 for prefix, spans in part.items():
                     yield Series(prefix, SlotAccess(sweep, state.version.group, number), spans)
 
-    def _update(self, sweep: Sweep, *, first_pass: bool) -> Script[bool]:
-        """Visit the slots that need it. Return whether there were any."""
-        visited = False
+    def _update(self, sweep: Sweep, *, first_pass: bool) -> Script[int]:
+        """Visit the slots that need it, and return their number."""
+        visited = 0
         versions = yield from self._versions(sweep)
         self._slots = {number: state for number, state in self._slots.items() if number in versions}
         for number, version in versions.items():
@@ -176,17 +185,17 @@ class Census:
                 self._slots[number] = _SlotState(version, rebuild_at_s=sweep.unix_s + delay_s)
             state = self._slots[number]
             slot = SlotAccess(sweep, version.group, number)
+            is_provisional = state.count is _Count.PROVISIONAL
             if first_pass:
-                stale = not state.current or state.version != version or state.rebuild_at_s <= sweep.unix_s
+                needs_visit = is_provisional or state.version != version or state.rebuild_at_s <= sweep.unix_s
             else:
                 has_lost_keys = state.version.last_deletion != version.last_deletion
-                can_be_updated = not state.current and not slot.full
-                stale = has_lost_keys or can_be_updated
-            if stale:
+                needs_visit = has_lost_keys or (is_provisional and not slot.full)
+            if needs_visit:
                 state.version = version
-                state.current = False  # in case the visit raises
-                state.current = yield from _visit(slot, state)
-                visited = True
+                state.count = _Count.PROVISIONAL  # in case the visit raises
+                state.count = yield from _visit(slot, state)
+                visited += 1
         return visited
 
     def _versions(self, sweep: Sweep) -> Script[dict[int, SlotVersion]]:
@@ -222,13 +231,13 @@ def reading_bytes(all_series: list[Series]) -> Counter[str]:
     return sizes
 
 
-def _visit(slot: SlotAccess, state: _SlotState) -> Script[bool]:
-    """Update the spans. Return whether they are `current`."""
+def _visit(slot: SlotAccess, state: _SlotState) -> Script[_Count]:
+    """Update a slot's spans and blocks."""
     if not state.spans and not state.blocks:
         has_gateway_data = yield from _has_gateway_keys(slot)
         if not has_gateway_data:
             state.rebuild_at_s = slot.sweep.unix_s + REBUILD_INTERVAL_S
-            return True
+            return _Count.VALID
     try:
         skipped = READINGS, DEAD_LETTERS, CHUNKS
         listing = yield from slot.list_keys(b"", b"", limit=_LISTED_KEYS_MAX, skipped=skipped)
@@ -238,35 +247,35 @@ def _visit(slot: SlotAccess, state: _SlotState) -> Script[bool]:
         blocks = yield from _list_blocks(slot)
         yield from _rebuild(slot, state)
         yield from _count_blocks(slot, state, blocks)
-        return False
+        return _Count.PROVISIONAL
     pages = pages_among(listing.sizes)
     blocks = _blocks_among(listing.sizes)
     yield from _delete_empty_claims(slot, listing, _Coverage(pages))
-    is_current = yield from _update_spans(slot, state, listing, pages)
+    count = yield from _update_spans(slot, state, listing, pages)
     yield from _count_blocks(slot, state, blocks)
-    return is_current
+    return count
 
 
-def _update_spans(slot: SlotAccess, state: _SlotState, listing: Listing, pages: list[Page]) -> Script[bool]:
-    """Use the pages if they explain the key count, or else rebuild them. Return `_SlotState.current`."""
+def _update_spans(slot: SlotAccess, state: _SlotState, listing: Listing, pages: list[Page]) -> Script[_Count]:
+    """Use the pages if they explain the key count, or else rebuild them."""
     explained = len(listing.sizes) + sum(page.rows + page.chunks for page in pages)
     unfinished_chunks = yield from _unfinished_chunks(slot, listing)
     difference = listing.slot_keys - explained - unfinished_chunks
     notes = [key for key in listing.sizes if key.startswith(_UNEXPLAINED)]
     if _is_expected(difference, notes) and slot.sweep.unix_s < state.rebuild_at_s:
         state.spans = yield from _merged_spans(slot, pages, listing.revision)
-        return not slot.full
+        return _Count.PROVISIONAL if slot.full else _Count.VALID  # full disks refuse merged pages
 
-    found_wrong_page = yield from _rebuild(slot, state)
-    if found_wrong_page:
-        return False
+    corrected_series = yield from _rebuild(slot, state)
+    if corrected_series:
+        return _Count.PROVISIONAL
     # The pages are right, so record the remaining difference as expected.
     commands: list[Command] = [(b"DEL", key) for key in notes]
     if state.spans and difference:
         commands.append((b"SET", _UNEXPLAINED + min(state.spans) + b"%d" % difference, b""))
     if commands:
         yield from slot.transact(commands, watched={})
-    return not state.spans
+    return _Count.PROVISIONAL if state.spans else _Count.VALID
 
 
 def _is_expected(difference: int, notes: list[bytes]) -> bool:
@@ -374,14 +383,15 @@ def _merged_spans(slot: SlotAccess, pages: list[Page], revision: int) -> Script[
     return spans
 
 
-def _rebuild(slot: SlotAccess, state: _SlotState) -> Script[bool]:
-    """Rebuild all series of the slot. Return whether any page was wrong."""
+def _rebuild(slot: SlotAccess, state: _SlotState) -> Script[list[bytes]]:
+    """Rebuild all series of the slot. Return those that had a wrong page."""
     spans: dict[bytes, list[Span]] = {}
-    corrected = False
+    corrected = []
     for series in (yield from series_in(slot, [DEAD_LETTERS, READINGS, PREFIX])):
         rebuilder = Rebuilder(slot, series)
         spans[series] = yield from rebuilder.rebuild(series, end_of(series))
-        corrected |= rebuilder.corrected
+        if rebuilder.corrected:
+            corrected.append(series)
     state.spans = spans
     state.rebuild_at_s = slot.sweep.unix_s + REBUILD_INTERVAL_S
     return corrected
