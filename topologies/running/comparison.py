@@ -31,7 +31,15 @@ from topologies.running.grid import Grid, Settings, check_sweep
 from topologies.running.interrupts import report_hint
 from topologies.running.parallel import prompt_workers, worker_count
 from topologies.running.progress import OnStep, Progress, unwatched, watched
-from topologies.running.runner import OnMessage, keep_run, known_before, quiet, run_experiment, write_page
+from topologies.running.runner import (
+    OnMessage,
+    draw_jobs,
+    keep_run,
+    known_before,
+    quiet,
+    run_experiment,
+    write_page,
+)
 from topologies.running.time_budget import TimeBudget
 from topologies.spec.model import Spec
 from topologies.spec_source import AnySpec, Architectures, SpecSource, source_of
@@ -368,7 +376,12 @@ def _check_distinct(option: str, names: Sequence[str]) -> None:
 def write_reports(
     comparison: Comparison, figure: str | None = None, excerpts: Excerpts | None = None
 ) -> None:
-    """Write `report.html`, after the pages on each point of a sweep to which it links."""
+    """Write `report.html`, after the pages on each point of a sweep to which it links.
+
+    The runs of the first seed also get the charts of their jobs.
+    """
+    first_seed = comparison.runs[0].manifest.seed
+    draw_jobs(run.folder for run in comparison.runs if run.manifest.seed == first_seed)
     excerpts = {} if excerpts is None else excerpts
     pages = SweepPages(case.settings for case in comparison.cases)
     for group in comparison.together():

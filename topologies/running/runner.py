@@ -17,7 +17,7 @@ from msgspec.structs import replace
 
 from topologies.checks.diagnose import diagnose, unwritten_files
 from topologies.explaining.stored_observations import write_sensors
-from topologies.manifest import EmulationValidity, FabricChoice, Manifest
+from topologies.manifest import JOBS_FILE, EmulationValidity, FabricChoice, Manifest
 from topologies.metrics import summarize
 from topologies.planning.experiment import Experiment
 from topologies.planning.plan import build_plan
@@ -274,11 +274,9 @@ def _analyse_captures(experiment: Experiment, manifest: Manifest, folder: Path) 
 def _write_job_results(experiment: Experiment, folder: Path) -> None:
     from topologies.job_results import collect  # these import the job engine
     from topologies.planning.jobs import aggregation_tree
-    from topologies.reporting.charts.job_chart import draw_results
-    from topologies.reporting.device_labels import DeviceLabels
 
     tree = aggregation_tree(experiment.spec, experiment.topology, experiment.jobs)
-    jobs = collect(
+    collect(
         folder,
         tree,
         experiment.jobs,
@@ -287,7 +285,6 @@ def _write_job_results(experiment: Experiment, folder: Path) -> None:
         sinks=experiment.topology.sinks,
         time_lapse=experiment.spec.time_lapse,
     )
-    draw_results(jobs, folder, DeviceLabels(experiment.topology.labels))
 
 
 def _with_diagnostics(manifest: Manifest, more: Iterable[Diagnostic]) -> Manifest:
@@ -384,3 +381,12 @@ def write_page(
     from topologies import reporting  # imports matplotlib, which a run does not need
 
     reporting.write(folders, target, names, warnings, figure, excerpts)
+
+
+def draw_jobs(folders: Iterable[Path]) -> None:
+    """Add a chart of each job's result to the folders of these runs."""
+    for folder in folders:
+        if (folder / JOBS_FILE).exists():
+            from topologies.reporting.charts.job_chart import draw_results  # imports the job engine
+
+            draw_results(folder)

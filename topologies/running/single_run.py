@@ -19,6 +19,7 @@ from topologies.running.interrupts import report_hint
 from topologies.running.progress import Progress, unwatched, watched
 from topologies.running.runner import (
     OnMessage,
+    draw_jobs,
     keep_run,
     known_before,
     quiet,
@@ -112,6 +113,7 @@ def run(
             if report:
                 shown = Run(partial).with_baseline()
                 folders = [run.folder for run in shown.runs]
+                draw_jobs(folders)
                 write_page(folders, partial / "report.html", shown.names, excerpts=fields["excerpts"])
         result = Run(folder)
         diagnostics.report(result.diagnostics)

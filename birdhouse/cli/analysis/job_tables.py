@@ -190,7 +190,8 @@ def print_run_jobs(runs: Sequence[tuple[Path, str, Sequence[JobResult]]], labels
                     "see its CSV file",
                     f"{name} in {run}",
                 )
-                print(f"plot: {plot}")
+                if plot.exists():
+                    print(f"plot: {plot}")
                 break
 
 

@@ -11,7 +11,7 @@ from tests.topologies.simulating import simulate
 from topologies.job_results import JobResult, read_jobs
 from topologies.planning.building import build_experiment
 from topologies.running.fabrics import choose_fabric
-from topologies.running.runner import run_experiment, write_page
+from topologies.running.runner import draw_jobs, run_experiment, write_page
 from topologies.spec.reader import parse_spec
 from underlay.errors import InputError
 
@@ -96,6 +96,7 @@ def test_which_of_two_jobs_of_one_name_was_combined_is_told_by_its_parameters(tm
 
 def run(tmp_path: Path, text: str, architecture: str = "gossip") -> JobResult:
     (job,) = run_all(tmp_path, text, architecture)
+    draw_jobs([tmp_path / architecture])
     write_page([tmp_path / architecture], tmp_path / architecture / "report.html")
     return job
 

@@ -82,7 +82,7 @@ def test_a_chart_has_the_unit_of_the_replayed_file(tmp_path, heading, label):
     (tmp_path / "f.csv").write_text(f"time,{heading}\n1717200000,32\n1717203600,50\n", encoding="utf-8")
     spec = {"duration_s": 14, "warmup_s": 3, "deadline_s": 5, "storage": {"kind": "paxos", "hosts": 3}}
     spec |= {"sensor": [{"file": str(tmp_path / "f.csv"), "period_s": 1}], "job": [{"job": "hourly"}]}
-    birdhouse.run(spec, fabric="simulation", out=tmp_path / "run", report=False)
+    birdhouse.run(spec, fabric="simulation", out=tmp_path / "run")
     assert label in (tmp_path / "run/job-hourly.svg").read_text(encoding="utf-8")
 
 

@@ -28,9 +28,7 @@ STOP = {"kind": "stop-service", "service": "worker"}
 
 
 @pytest.fixture
-def simulate(tmp_path, monkeypatch):
-    monkeypatch.setattr("topologies.reporting.charts.job_chart.draw_results", lambda *_: None)
-
+def simulate(tmp_path):
     def simulate(*faults, spec=SPEC, report=False):
         spec = spec | {"fault": list(faults)}
         return topologies.run(spec, fabric="simulation", out=tmp_path / "run", report=report)

@@ -27,11 +27,6 @@ SHARDED = SHORT | {"storage": {"kind": "sharded", "hosts": 3, "groups": 2}}
 HUMIDITY = SHORT | {"sensor": [{"kind": "humidity", "period_s": 1}]}
 
 
-@pytest.fixture(autouse=True)
-def _without_charts(monkeypatch):
-    monkeypatch.setattr("topologies.reporting.charts.job_chart.draw_results", lambda *_: None)
-
-
 def simulate(spec, folder):
     return topologies.run(spec, fabric="simulation", out=folder, report=False)
 
@@ -153,3 +148,11 @@ def test_each_job_has_the_warnings_of_its_own_result(tmp_path):
     run = simulate(HUMIDITY | {"job": jobs}, tmp_path / "run")
     codes = {diagnostic.key: diagnostic.code for job in run.jobs for diagnostic in job.diagnostics}
     assert codes == {"job[0]": "bad-records", "job[1]": "field-missing", "job[3]": "no-matching-records"}
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize("report", [True, False])
+def test_charts_are_drawn_with_the_report_and_for_the_first_seed(tmp_path, report):
+    comparison = topologies.compare(SHORT, fabric="simulation", seeds=2, out=tmp_path, report=report)
+    assert [(run.folder / "job-hourly.csv").exists() for run in comparison.runs] == [True, True]
+    assert [(run.folder / "job-hourly.svg").exists() for run in comparison.runs] == [report, False]

@@ -23,7 +23,8 @@ from typing import TYPE_CHECKING, Literal
 from edge.sensors.datasets import SENSOR_UNITS
 from gateway.mapreduce.output.results import Table
 from gateway.times import zone_of
-from topologies.job_results import JobResult, file_name
+from topologies.job_results import JobResult, file_name, read_jobs
+from topologies.manifest import Manifest
 from topologies.reporting.charts.images import (
     PAGE_INCHES,
     PRINT_DPI,
@@ -161,8 +162,10 @@ def save_figure(figure: Figure, path: Path) -> str:
     return f"no installed font has {lacking[:10]!r}; plot to .svg, or {system_package_hint('Noto fonts')}"
 
 
-def draw_results(jobs: Sequence[JobResult], folder: Path, labels: DeviceLabels = NO_LABELS) -> None:
-    """Write `job-<name>.svg` for each job with a result."""
+def draw_results(folder: Path) -> None:
+    """Write `job-<name>.svg` for each job of a run that has a result."""
+    jobs = read_jobs(folder)
+    labels = DeviceLabels.of([Manifest.read(folder)])
     for n, job in enumerate(jobs):
         if not job.digest:
             continue
