@@ -12,7 +12,7 @@ import msgspec
 from edge.sleeping.cycle import SleepConfig
 from topologies.manifest import Manifest
 from topologies.ratings import SitePlace
-from topologies.spec.validation.changes import Change
+from topologies.spec.tables.clients import Change
 from underlay.errors import InputError
 from underlay.radio.draws import draw
 from underlay.radio.path_loss import GroundModel

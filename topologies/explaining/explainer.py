@@ -12,8 +12,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from topologies.explaining.needed_code import code_to_replay
-from topologies.explaining.replay_commands import during, replay_command
+from topologies.explaining.replay_commands import code_to_replay, during, replay_command
 from topologies.explaining.why import Why
 from topologies.formats import per_second, percent, run_time, seconds
 from topologies.metrics.checks import coverage

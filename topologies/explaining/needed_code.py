@@ -2,25 +2,9 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-
-from topologies.manifest import Manifest
 from topologies.spec.model import Spec
-from topologies.spec.reader import load_spec
 from topologies.spec.tables.protocols import PROTOCOL
 from topologies.spec.variants import options_of
-from underlay.errors import InputError
-from underlay.tracing import message_log
-
-
-def code_to_replay(folder: Path, manifest: Manifest) -> str:
-    """The user's code that a replay must execute to get the run's messages, in words. Empty if none."""
-    if manifest.chosen.fabric == "mininet" or (folder / message_log.FILE).exists():
-        return ""
-    try:
-        return needed_code(load_spec(folder / "spec.toml"), manifest.architecture)
-    except InputError:  # The replay says why it cannot repeat the run.
-        return ""
 
 
 def needed_code(spec: Spec, architecture: str) -> str:

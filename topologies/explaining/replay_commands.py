@@ -5,14 +5,38 @@ from __future__ import annotations
 import re
 import shlex
 from math import ceil, floor
+from pathlib import Path
 
 from kv.workload.keys import index_of
+from topologies.manifest import Manifest
 from topologies.metrics.ledger.totals import Reason
 from topologies.metrics.verdict import Evidence
+from underlay.errors import InputError
+from underlay.tracing import message_log
+
+_MENTION_OF_CODE = re.compile(rb"\.py|\[protocol\.", re.IGNORECASE)
+"""A stored spec without a Python file or a protocol's table names no code."""
 
 
 def replay_command(run: str, *options: str) -> str:
     return shlex.join(("birdhouse", "replay", run, *options))
+
+
+def code_to_replay(folder: Path, manifest: Manifest) -> str:
+    """The user's code that a replay must execute to get the run's messages, in words. Empty if none."""
+    if manifest.chosen.fabric == "mininet" or (folder / message_log.FILE).exists():
+        return ""
+    spec_file = folder / "spec.toml"
+    try:
+        if not _MENTION_OF_CODE.search(spec_file.read_bytes()):
+            return ""
+        # Importing the spec's model takes longer than explaining a small run.
+        from topologies.explaining.needed_code import needed_code
+        from topologies.spec.reader import load_spec
+
+        return needed_code(load_spec(spec_file), manifest.architecture)
+    except (OSError, InputError):  # The replay says why it cannot repeat the run.
+        return ""
 
 
 def during(start_s: float, end_s: float) -> tuple[str, ...]:

@@ -12,9 +12,6 @@ from msgspec.structs import replace
 
 from topologies.bundled import quickstart
 from topologies.reporting.shown_runs import ShownRun
-from topologies.spec.model import FabricSettings, Spec
-from topologies.spec.reader import load_spec, parse_spec, to_toml
-from topologies.spec.stored import HEADER, MODEL
 from underlay.errors import InputError
 
 NOTE = (
@@ -29,21 +26,25 @@ def demo_note(runs: Sequence[ShownRun]) -> list[str]:
         return []
     if any(run.manifest.name != quickstart().stem or run.manifest.kills for run in runs):
         return []
-    demo = _settings(to_toml(load_spec(quickstart())))
-    return [NOTE] if all(_stored_settings(run) == demo for run in runs) else []
+    return [NOTE] if _have_settings_of_demo(runs) else []
 
 
-def _stored_settings(run: ShownRun) -> Spec | None:
-    """None if the run's spec cannot be read, or is for another model, which may give other results."""
+def _have_settings_of_demo(runs: Sequence[ShownRun]) -> bool:
+    """False also if a run's spec cannot be read, or is for another model, which may give other results."""
+    # Imported late: the answer about any other runs needs no spec.
+    from topologies.spec.model import FabricSettings, Spec
+    from topologies.spec.reader import load_spec, parse_spec, to_toml
+    from topologies.spec.stored import HEADER, MODEL
+
+    def settings(text: str) -> Spec:
+        """The spec without the keys that only choose the runs, their fabric and what they record."""
+        spec = parse_spec(text)
+        fabric = FabricSettings(disk_sync_ms=spec.fabric.disk_sync_ms)
+        return replace(spec, seed=1, architectures=("star",), fabric=fabric, pcap=False, messages=False)
+
+    demo = settings(to_toml(load_spec(quickstart())))
     try:
-        text = (run.folder / "spec.toml").read_text(encoding="utf-8")
-        return _settings(text) if text.startswith(HEADER.format(MODEL)) else None
+        texts = [(run.folder / "spec.toml").read_text(encoding="utf-8") for run in runs]
+        return all(text.startswith(HEADER.format(MODEL)) and settings(text) == demo for text in texts)
     except (OSError, ValueError, InputError):  # a report needs no spec
-        return None
-
-
-def _settings(text: str) -> Spec:
-    """The spec without the keys that only choose the runs, their fabric and what they record."""
-    spec = parse_spec(text)
-    fabric = FabricSettings(disk_sync_ms=spec.fabric.disk_sync_ms)
-    return replace(spec, seed=1, architectures=("star",), fabric=fabric, pcap=False, messages=False)
+        return False

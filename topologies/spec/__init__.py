@@ -1,6 +1,6 @@
 """Specs: their keys, their reader, network shapes and hardware profiles.
 
-Start with `model`, which has the keys (re-exported here), and `reader`, which turns TOML into a `Spec`.
+Start with `model`, which has the keys, and `reader`, which turns TOML into a `Spec`.
 `topologies.spec_source` also takes dicts. `topologies.network` builds the network of a spec.
 
 - Where is a key declared? `model` or `tables`, with the shared types in `values`.
@@ -20,5 +20,3 @@ Start with `model`, which has the keys (re-exported here), and `reader`, which t
 - How does a stored spec open, and which model made it? `stored`. Which keys are gone? `retired`.
 - What do editors get? `schema`.
 """
-
-from topologies.spec.model import *  # noqa: F403

@@ -25,7 +25,10 @@ COMMANDS = [
     # The command, and what else it does not need.
     ("check small.toml", {"numpy", "topologies.metrics", "underlay.simulation"}),
     ("run small.toml --fabric simulation --no-report --out run", set()),
-    ("why run", {"topologies.network", "topologies.planning.plan", "underlay.simulation"}),
+    (
+        "why run",
+        {"topologies.network", "topologies.planning.plan", "topologies.spec.model", "underlay.simulation"},
+    ),
 ]
 
 
@@ -51,7 +54,7 @@ def test_a_command_imports_only_what_it_needs(tmp_path):
             f"Find the new import with `PYTHONPROFILEIMPORTTIME=1 birdhouse {command}`, and move it into the "
             "function that uses it. If the command always needs it, update COMMANDS."
         )
-        assert "topologies.spec.reader" in loaded
+        assert "topologies.formats" in loaded
         assert loaded & (LIBRARIES | OPTIONAL_PARTS | needless) == set(), advice
 
 

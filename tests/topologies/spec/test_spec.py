@@ -269,12 +269,6 @@ def test_the_batteries_of_a_cascade_start_full(keys, charge_ratio):
     assert spec.cascade[0].charge_ratio == charge_ratio
 
 
-def test_the_spec_package_exports_the_types_of_the_spec():
-    from topologies import spec
-
-    assert (spec.Spec, spec.LinkSettings) == (Spec, LinkSettings)
-
-
 @pytest.mark.parametrize(
     ("short", "full"),
     [

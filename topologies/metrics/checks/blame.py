@@ -12,7 +12,7 @@ from topologies.metrics.ledger.analysis import DeliveryAnalysis
 from topologies.metrics.ledger.blockages import blocks
 from topologies.metrics.ledger.outage_index import CUTS, Timeline, is_stopped_worker
 from topologies.metrics.ledger.routes import Host, Leg
-from topologies.spec.validation.changes import Change
+from topologies.spec.tables.clients import Change
 
 BLAMED_MAX = 3
 STOPPING = ("crash", "pause", "stop-service", "process-ended", "fail-disk", *CUTS)

@@ -11,7 +11,7 @@ from kv.sharding.config import expand
 from kv.slots import SLOTS
 from topologies.formats import percent, run_time, seconds
 from topologies.metrics.records.trace_data import TraceData
-from topologies.spec.validation.changes import Change
+from topologies.spec.tables.clients import Change
 from underlay.wording import size
 
 

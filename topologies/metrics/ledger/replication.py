@@ -24,7 +24,7 @@ from topologies.metrics.ledger.outage_index import CUTS, stops
 from topologies.metrics.ledger.routes import Host, Leg, Routes
 from topologies.metrics.records.storage import StorageView
 from topologies.metrics.records.trace_data import TraceData
-from topologies.spec.validation.changes import Change
+from topologies.spec.tables.clients import Change
 from underlay.tracing.trace import NODES
 
 SETTLING_S = 2.0

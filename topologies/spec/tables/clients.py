@@ -60,3 +60,28 @@ class ChangeSettings(Table, frozen=True, kw_only=True):
     """The host that a new one replaces. It may be dead or alive."""
     devices: Globs | None = None
     """The devices whose sensors and clients are switched on."""
+
+
+class Change(msgspec.Struct, frozen=True):
+    """A `[[change]]` with its defaults filled in."""
+
+    table: int
+    at_s: float
+    kind: ChangeKind
+    subject: str
+    """The group, the old host, or the devices as the spec names them."""
+    hosts: tuple[str, ...] = ()
+    """The hosts of a new group, or the host that replaces the old one."""
+
+    @property
+    def label(self) -> str:
+        """The change in words.
+
+        >>> Change(0, 5.0, "replace", "store1", ("store4",)).label
+        'store4 replaces store1'
+        """
+        if self.kind == "replace":
+            return f"{self.hosts[0]} replaces {self.subject}"
+        if self.kind == "switch-on":
+            return f"{self.subject} switched on"
+        return f"{self.subject} {self.kind}s"

@@ -4,10 +4,8 @@ from __future__ import annotations
 
 import re
 
-import msgspec
-
 from topologies.spec.model import Spec
-from topologies.spec.tables.clients import ChangeKind, ChangeSettings, ClientSettings
+from topologies.spec.tables.clients import Change, ChangeSettings, ClientSettings
 from topologies.spec.validation.draft import Draft
 from underlay.errors import InputError, unknown
 from underlay.wording import abridged_list
@@ -19,31 +17,6 @@ STORE_KEYS = ("storage.kind", "storage.hosts", "storage.groups", "storage.replic
 """The keys that decide which groups and hosts there are."""
 _KEYS = {"join": ("group", "hosts"), "leave": ("group",), "replace": ("host",), "switch-on": ("devices",)}
 _STORES = {"join": ("sharded",), "leave": ("sharded",), "replace": ("paxos", "sharded")}
-
-
-class Change(msgspec.Struct, frozen=True):
-    """A `[[change]]` with its defaults filled in."""
-
-    table: int
-    at_s: float
-    kind: ChangeKind
-    subject: str
-    """The group, the old host, or the devices as the spec names them."""
-    hosts: tuple[str, ...] = ()
-    """The hosts of a new group, or the host that replaces the old one."""
-
-    @property
-    def label(self) -> str:
-        """The change in words.
-
-        >>> Change(0, 5.0, "replace", "store1", ("store4",)).label
-        'store4 replaces store1'
-        """
-        if self.kind == "replace":
-            return f"{self.hosts[0]} replaces {self.subject}"
-        if self.kind == "switch-on":
-            return f"{self.subject} switched on"
-        return f"{self.subject} {self.kind}s"
 
 
 def check_clients(draft: Draft) -> None:
