@@ -121,7 +121,7 @@ def weather(station: str) -> tuple[WeatherReading, ...]:
     """Return a station's readings in time order, with gaps. Raises InputError for an unknown station."""
     return tuple(
         WeatherReading(YEAR_START_S + int(hour) * HOUR_S, _int_or_none(temperature), _int_or_none(humidity))
-        for hour, temperature, humidity in _weather_rows(station)
+        for hour, temperature, humidity in csv.reader(_weather_lines(station))
     )
 
 
@@ -210,14 +210,16 @@ class WeatherTrack(RegularTrack):
     def __init__(self, kind: str, device_index: int) -> None:
         self._unit = "Cel" if kind == "temperature" else "%RH"
         first_hour, station_index = divmod(device_index, len(STATIONS))
-        self._hours = _hourly_values(STATIONS[station_index], kind)
+        self._column = 1 if kind == "temperature" else 2
+        self._lines = _lines_with_value(STATIONS[station_index], self._column)
         self._first = first_hour
 
     def sample(self, k: int, step_s: float) -> Sample:
         hours, into_hour_s = divmod(k * step_s, HOUR_S)
-        year, row = divmod(self._first + int(hours), len(self._hours))
-        t_s, value_hundredths = self._hours[row]
-        payload = Measurement(value_hundredths, self._unit).encode()
+        year, row = divmod(self._first + int(hours), len(self._lines))
+        cells = self._lines[row].split(",")
+        t_s = YEAR_START_S + int(cells[0]) * HOUR_S
+        payload = Measurement(int(cells[self._column]), self._unit).encode()
         return Sample(t_s + year * YEAR_S + into_hour_s, payload, is_large=False)
 
 
@@ -301,19 +303,16 @@ def _clip_pattern(device_index: int) -> Iterator[tuple[float, MotionEvent]]:
 
 
 @cache
-def _hourly_values(station: str, kind: str) -> tuple[tuple[int, int], ...]:
-    """(start of the hour, value in hundredths) for each hour that has one."""
-    column = 1 if kind == "temperature" else 2
-    rows = _weather_rows(station)
-    return tuple((YEAR_START_S + int(row[0]) * HOUR_S, int(row[column])) for row in rows if row[column])
+def _lines_with_value(station: str, column: int) -> tuple[str, ...]:
+    """The lines stay text, because `check` and a short run need only a few of the 8,700."""
+    return tuple(line for line in _weather_lines(station) if line.split(",")[column])
 
 
-def _weather_rows(station: str) -> Iterator[list[str]]:
-    """Rows of hour, temperature and humidity."""
+def _weather_lines(station: str) -> list[str]:
+    """Lines of hour, temperature and humidity."""
     if station not in STATIONS:
         raise unknown("weather station", station, STATIONS)
-    # Every `check` and run reads these 8,700 rows, and `_rows` would take three times as long.
-    return csv.reader(_lines(f"weather-{station}.csv")[1:])
+    return _lines(f"weather-{station}.csv")[1:]
 
 
 def _start_s(device_index: int) -> float:
