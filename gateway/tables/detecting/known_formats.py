@@ -19,7 +19,7 @@ from gateway.tables.schema import Schema, read_schema
 def known_formats() -> tuple[Schema, ...]:
     """The shipped schemas. One that requires more columns is more specific, and comes first."""
     paths = sorted(Path(__file__).with_name("known").glob("*.toml"))
-    schemas = [read_schema(str(path)) for path in paths]
+    schemas = [read_schema(path.read_text(encoding="utf-8")) for path in paths]
     return tuple(sorted(schemas, key=_required_column_count, reverse=True))
 
 
