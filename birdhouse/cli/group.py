@@ -18,6 +18,7 @@ from birdhouse.cli import usage_hints
 from birdhouse.cli.choices import with_commands
 from birdhouse.cli.examples import suggest_copying
 from birdhouse.cli.pipes import outliving_readers
+from birdhouse.cli.startup import loading
 from gateway.tables.ambiguity import Ambiguous
 from underlay.errors import BirdhouseError, InputError
 from underlay.support.packages import explaining_imports
@@ -61,7 +62,8 @@ class Commands(TyperGroup):
 
     def make_context(self, *arguments: Any, **options: Any) -> Any:
         try:
-            return super().make_context(*arguments, **options)
+            with loading():  # Typer imports Pydantic to convert the first option
+                return super().make_context(*arguments, **options)
         except typer.TyperException as error:
             raise _usage_error(error) from error
 
