@@ -30,7 +30,8 @@ from bench.programs import require
 from edge.mqtt.messages import CLIENT
 from edge.mqtt.model_client import ModelClient
 from edge.observation import Observation, ObservationId
-from edge.star import Star, StarConfig, SubscribeConfig
+from edge.star.config import StarConfig, SubscribeConfig
+from edge.star.node import Star
 from gateway.ingest.coap import coap_ingest_plan
 from gateway.ingest.http.server import http_binding
 from gateway.messages import NODE

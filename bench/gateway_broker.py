@@ -21,7 +21,7 @@ from bench.programs import require
 from edge.mqtt.model_broker import BrokerConfig
 from edge.mqtt.mosquitto import LOOPBACK, SinkSession, durable_mosquitto, mosquitto
 from edge.observation import Observation, ObservationId
-from edge.star import FILTER
+from edge.star.topics import FILTER
 from tests.ports import free_port
 
 MESSAGES = 10_000

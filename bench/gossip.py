@@ -18,7 +18,8 @@ from itertools import combinations
 from random import Random
 from statistics import fmean, median
 
-from edge.gossip import GossipConfig, Plumtree
+from edge.gossip.config import GossipConfig
+from edge.gossip.plumtree import Plumtree
 from edge.observation import Observation, ObservationId, Observed
 from underlay.faults import Crash
 from underlay.links.link import LinkSpec

@@ -31,7 +31,8 @@ from gateway.delivery.destinations.webhook import SPOOL_SUFFIX
 from gateway.delivery.destinations.webhook_messages import notice
 from gateway.delivery.device_queue import Entry
 from gateway.delivery.routing.config import Routing
-from gateway.delivery.routing.routes import DEAD_LETTER, STORE, Counts, Route
+from gateway.delivery.routing.names import DEAD_LETTER, STORE
+from gateway.delivery.routing.routes import Counts, Route
 from gateway.delivery.routing.targets import type_of
 from gateway.delivery.shared_runs import SharedRuns
 from gateway.delivery.spool import END, PREFIX, Bounds, Spool

@@ -12,7 +12,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from gateway.delivery.routing.routes import DROP, STORE
+from gateway.delivery.routing.names import DROP, STORE
 from gateway.imports.server.catalogue_requests import as_answer
 from gateway.ingest.intake.admission import Admitter
 from gateway.messages import Answer

@@ -12,7 +12,8 @@ import msgspec
 from edge.observation import Observation
 from edge.sink import BrokerState
 from gateway.delivery.dead_letter_table import DeadLetterTable
-from gateway.delivery.routing.routes import STORE, Counts, Route, Table
+from gateway.delivery.routing.names import STORE
+from gateway.delivery.routing.routes import Counts, Route, Table
 from gateway.delivery.writer import Writer
 from gateway.devices.problems import RECENT_S, judge
 from gateway.devices.recovery import Recovery

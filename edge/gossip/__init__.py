@@ -20,20 +20,3 @@ main message. The node owns these helpers:
 Each module states its own timers and limits, and `speed_groups` keeps separate timers for fast and slow
 links. `addresses` names the neighbours' nodes. `frames` tells payload from control traffic in real packets.
 """
-
-from importlib import import_module
-from typing import TYPE_CHECKING
-
-from edge.gossip.config import GossipConfig
-
-if TYPE_CHECKING:
-    from edge.gossip.plumtree import Plumtree
-else:
-    # Every spec needs the settings, but few commands need the protocol.
-    def __getattr__(name: str) -> object:
-        if name == "Plumtree":
-            return import_module("edge.gossip.plumtree").Plumtree
-        raise AttributeError(f"module 'edge.gossip' has no attribute {name!r}")
-
-
-__all__ = ["GossipConfig", "Plumtree"]

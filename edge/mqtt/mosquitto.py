@@ -52,7 +52,7 @@ class SinkSession(msgspec.Struct, frozen=True):
     read_filters: tuple[str, ...] = ()
     """The topics that the sink stores, if `filters` are wider."""
     identifier: int = 0
-    """The subscription identifier that the sink uses (`edge.star.SubscribeConfig`)."""
+    """The subscription identifier that the sink uses (`edge.star.config.SubscribeConfig`)."""
     own_topics: str = ""
     """A regular expression for the topics of the gateways' MQTT destinations."""
 

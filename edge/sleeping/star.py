@@ -31,7 +31,9 @@ from edge.mqtt.session import Session
 from edge.observation import Observed
 from edge.queues.device_queue import Lane, Queued
 from edge.sleeping.cycle import Backlog, SleepingNode
-from edge.star import REPUBLISH, PublishConfig, Publisher, Star, StarConfig
+from edge.star.config import PublishConfig, StarConfig
+from edge.star.node import Star
+from edge.star.publisher import REPUBLISH, Publisher
 from underlay.messages import Message
 from underlay.node import Address, Context
 

@@ -19,7 +19,8 @@ import msgspec
 from edge.observation import Observation
 from gateway.cluster.limits import ambiguous_limits, check_limits
 from gateway.delivery.routing.config import Routing
-from gateway.delivery.routing.routes import STORE, Table
+from gateway.delivery.routing.names import STORE
+from gateway.delivery.routing.routes import Table
 from gateway.delivery.routing.targets import OnDisk, Webhook
 from gateway.observations.validation import KIND, PAYLOAD_LIMIT_MAX, Limits
 from gateway.storage.retention.holds import LimitStatus

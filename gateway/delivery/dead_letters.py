@@ -19,7 +19,8 @@ import msgspec
 from edge.observation import DEAD_LETTERS, Observation, ObservationId
 from gateway.delivery.confirmation import Admission
 from gateway.delivery.dead_letter_table import DeadLetterTable, message_text, truncated, without_credentials
-from gateway.delivery.routing.routes import DEAD_LETTER, DROP, STORE, Counts
+from gateway.delivery.routing.names import DEAD_LETTER, DROP, STORE
+from gateway.delivery.routing.routes import Counts
 from gateway.delivery.spool import Refusal
 from gateway.delivery.writer import Writer
 from gateway.events import DeadLettered

@@ -29,8 +29,9 @@ import msgspec
 
 from edge.observation import Observation
 from gateway.delivery.device_queue import DeviceQueue, Entry, Queue
+from gateway.delivery.routing.names import STORE, UNMATCHED
 from gateway.delivery.routing.rate import TokenBucket
-from gateway.delivery.routing.routes import STORE, UNMATCHED, URGENT, Route
+from gateway.delivery.routing.routes import URGENT, Route
 from underlay.store import Store
 
 OVER_SHARE = " has more waiting than its share"

@@ -14,15 +14,10 @@ from io import BytesIO
 import cbor2
 
 from edge.mqtt.messages import topic_matches
-from edge.star import FILTER
+from edge.star.topics import FILTER
 from gateway.observations.formats.batches import check_list
-from gateway.observations.formats.documents import (
-    BATCH_MAX,
-    Malformed,
-    check_fields,
-    check_length,
-    parse_message,
-)
+from gateway.observations.formats.documents import BATCH_MAX, check_fields, check_length, parse_message
+from gateway.observations.formats.malformed import Malformed
 from gateway.observations.formats.senml import CBOR_GROWTH_MAX, INVALID_CBOR
 from gateway.observations.formats.source import MESSAGE_BYTES_MAX
 

@@ -49,7 +49,7 @@ from gateway.ingest import cbor
 from gateway.ingest.subjects import empty_report, refusal_report, subject_of
 from gateway.messages import NODE, Decision, Judged, Offered, OfferedLetter, Refused
 from gateway.observations.formats import decoder
-from gateway.observations.formats.documents import Malformed
+from gateway.observations.formats.malformed import Malformed
 from gateway.observations.formats.source import Source
 from gateway.observations.validation import Limits, size_error
 from underlay.messages import Message, Protocol

@@ -8,9 +8,10 @@ import msgspec
 
 from edge.mqtt.ignored_topics import REPORT_TOPIC
 from edge.mqtt.messages import Received
-from edge.star import Star
+from edge.star.node import Star
 from gateway.messages import NODE, Ignored
-from gateway.observations.formats.documents import Malformed, parse_json
+from gateway.observations.formats.documents import parse_json
+from gateway.observations.formats.malformed import Malformed
 from underlay.messages import Message
 from underlay.node import Address, Context, address
 

@@ -32,7 +32,8 @@ from edge.mqtt.packets import PORT
 from edge.mqtt.session import Session, SessionConfig
 from edge.queues.delivery_queue import RETRY_TIMER
 from edge.sink import BrokerState, Busy, Kept
-from edge.star import SubscribeConfig, Subscriber
+from edge.star.config import SubscribeConfig
+from edge.star.subscriber import Subscriber
 from gateway.delivery.destinations.topics import paho_client
 from gateway.ingest.ignored import forward_ignored
 from gateway.ingest.precedence import FailureDetector, preference, shard_of

@@ -8,8 +8,8 @@ from collections.abc import Sequence
 from edge.mqtt.messages import topic_matches
 from edge.sink import Unreadable
 from gateway.messages import Subject
-from gateway.observations.formats.documents import OtherFields
 from gateway.observations.formats.filters import wildcard_values
+from gateway.observations.formats.malformed import OtherFields
 from gateway.observations.formats.reading import device_name, kind_name
 from gateway.observations.formats.source import Source
 from underlay.security.credentials import belongs_to

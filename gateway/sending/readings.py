@@ -14,7 +14,8 @@ from threading import Lock, Thread
 from typing import Any, BinaryIO
 
 from edge.observation import Observation
-from gateway.observations.formats.documents import Malformed, from_documents, parse_json
+from gateway.observations.formats.documents import from_documents, parse_json
+from gateway.observations.formats.malformed import Malformed
 from gateway.observations.validation import UNNUMBERED, Limits, validation_error
 from gateway.sending.uplink import Tally, Uplink
 from gateway.storage.receipts import OFFERS_MAX, Offer

@@ -21,7 +21,8 @@ from edge.mqtt.remote import RemoteBinding
 from edge.mqtt.remote_broker import RemoteBroker
 from edge.mqtt.session import SessionConfig
 from edge.observation import Observation, Observed
-from edge.star import PublishConfig, Star, StarConfig
+from edge.star.config import PublishConfig, StarConfig
+from edge.star.node import Star
 from underlay.event import Event
 from underlay.messages import Message
 from underlay.node import Address, Context, Timer

@@ -14,7 +14,7 @@ from gateway.cluster.folder import Machine
 from gateway.cluster.stamp import read_levels
 from gateway.delivery.destinations.dispatch import bindings as destination_bindings
 from gateway.delivery.routing.config import live_sources
-from gateway.delivery.routing.routes import STORE
+from gateway.delivery.routing.names import STORE
 from gateway.delivery.spool import PREFIX as SPOOLS
 from gateway.delivery.spool import Bounds
 from gateway.deployment import with_unprivileged_jobs

@@ -14,7 +14,8 @@ from edge.mqtt.packets import BROKER, MQTT_5
 from edge.mqtt.session import SessionConfig
 from edge.observation import Observation, ObservationId, Observed
 from edge.sink import Sink
-from edge.star import PublishConfig, Star, StarConfig, SubscribeConfig
+from edge.star.config import PublishConfig, StarConfig, SubscribeConfig
+from edge.star.node import Star
 from tests.edge.mqtt.wire import Wire
 
 SESSION = SessionConfig(keepalive_s=4, connect_timeout_s=2.0, backoff_base_s=0.5, backoff_max_s=4.0)

@@ -25,7 +25,7 @@ from edge.queues.device_queue import DeviceQueue, Lane
 from edge.sleeping.cycle import Backlog, ConfirmedParts, DutyCycle, SleepConfig, SleepingNode
 from edge.sleeping.dissemination import SleepingDissemination
 from edge.sleeping.star import SleepingStar
-from edge.star import PublishConfig, StarConfig
+from edge.star.config import PublishConfig, StarConfig
 from tests.edge.sleepers import held_ids, reading
 from tests.scripted import ScriptedContext
 from underlay.messages import Protocol

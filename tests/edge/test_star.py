@@ -15,7 +15,7 @@ from edge.mqtt.messages import (
 )
 from edge.mqtt.packets import MQTT_3_1_1, MQTT_5, PublishPacket
 from edge.observation import ObservationId
-from edge.star import PublishConfig
+from edge.star.config import PublishConfig
 from tests.edge.star_network import SESSION, Network, ids
 
 

@@ -25,7 +25,8 @@ from edge.mqtt.messages import (
 )
 from edge.mqtt.session import SessionConfig
 from edge.observation import Observation, ObservationId, Observed
-from edge.star import PublishConfig, Star, StarConfig
+from edge.star.config import PublishConfig, StarConfig
+from edge.star.node import Star
 from tests.edge.mqtt.wire import Wire
 from tests.edge.star_network import SESSION
 from underlay.messages import Message

@@ -16,7 +16,8 @@ from edge.mqtt.paho_binding import PahoBinding
 from edge.mqtt.session import SessionConfig
 from edge.sensors.sensor import SensorConfig, Sensors
 from edge.sink import Sink
-from edge.star import PublishConfig, Star, StarConfig, SubscribeConfig
+from edge.star.config import PublishConfig, StarConfig, SubscribeConfig
+from edge.star.node import Star
 from tests.edge.outcome import Outcome
 from underlay.faults import AnyFault, Crash, Restart
 from underlay.links.link import LinkSpec

@@ -11,9 +11,8 @@ from edge.mqtt.model_broker import BrokerConfig
 from edge.mqtt.packets import PublishPacket
 from edge.observation import Observation, ObservationId, Observed
 from edge.sink import Busy, Kept, Unreadable
-from edge.star import QOS0_PENDING_MAX, PublishConfig
-from edge.star.config import SubscribeConfig
-from edge.star.subscriber import Subscriber
+from edge.star.config import PublishConfig, SubscribeConfig
+from edge.star.subscriber import QOS0_PENDING_MAX, Subscriber
 from tests.edge.busy_sink import BusySink
 from tests.edge.star_network import Network, ids
 from underlay.messages import Message

@@ -16,7 +16,7 @@ from msgspec.structs import replace
 
 from edge.sensors.sensor import Sensors
 from edge.sink import Sink
-from gateway.delivery.routing.routes import STORE
+from gateway.delivery.routing.names import STORE
 from gateway.messages import NODE as GATEWAY
 from gateway.observations.validation import PAYLOAD_LIMIT_DEFAULT, Limits
 from kv.node_names import CLIENTS, OPERATOR

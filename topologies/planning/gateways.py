@@ -7,7 +7,7 @@ from collections.abc import Mapping
 import msgspec
 
 from gateway.delivery.routing.config import Routing, live_sources
-from gateway.delivery.routing.routes import STORE
+from gateway.delivery.routing.names import STORE
 from gateway.delivery.routing.targets import Destination, Topic, UpstreamGateway
 from gateway.observations.formats.source import Source
 from gateway.storage.retention.limits import Retention

@@ -28,7 +28,7 @@ from typing import cast
 import msgspec
 
 from edge.sensors.sensor import SensorConfig, Sensors
-from gateway.delivery.routing.routes import STORE
+from gateway.delivery.routing.names import STORE
 from topologies.faults.timeline.schedule import Schedule, Span
 from topologies.formats import run_time
 from topologies.manifest import Manifest

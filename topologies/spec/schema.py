@@ -17,7 +17,7 @@ import msgspec
 from topologies.spec.model import Spec
 from topologies.spec.tables.faults import FaultKeys
 from underlay import durations, sizes
-from underlay.faults.catalogue import PARAMETERS
+from underlay.faults.parameters import PARAMETERS
 
 DURATION = {"type": "string", "pattern": durations.PATTERN}
 DAYS = {"type": "string", "pattern": durations.DAYS_PATTERN}

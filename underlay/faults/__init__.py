@@ -1,6 +1,7 @@
 """Faults, for both fabrics. docs/failures/failures.md describes them for users.
 
-- `kinds` has one class for each kind, `verb` their base classes, and `catalogue` what follows from them.
+- `kinds` has one class for each kind, `verb` their base classes, `catalogue` lists them, and `parameters`
+  lists their keys.
 - `requests` validates what users write, and `state` tracks the faults in force and their effects.
 - `forecast` tells the link models when a degraded rate will change.
 - `live` lists the faults of a running network.

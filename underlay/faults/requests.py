@@ -17,8 +17,9 @@ import msgspec
 
 from underlay.durations import with_numbers
 from underlay.errors import InputError, suggestion, unknown
-from underlay.faults.catalogue import KINDS, PARAMETERS, AnyFault, lasts, with_parameters
+from underlay.faults.catalogue import KINDS, AnyFault, lasts
 from underlay.faults.kinds import Degrade
+from underlay.faults.parameters import PARAMETERS, with_parameters
 from underlay.faults.state import check_changes, directions
 from underlay.links.spec import LINK_KEYS
 from underlay.network import Network

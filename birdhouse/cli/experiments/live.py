@@ -27,7 +27,8 @@ from birdhouse.cli.settings import parse_ports, parse_seconds, single_settings
 from birdhouse.cli.tokens import TokenFileOption, TokenOption, read_token
 from underlay.diagnostics import report
 from underlay.errors import InputError, unknown
-from underlay.faults.catalogue import KINDS, PARAMETERS, describe
+from underlay.faults.catalogue import KINDS, describe
+from underlay.faults.parameters import PARAMETERS
 from underlay.kernel.system import LINUX
 
 if TYPE_CHECKING:

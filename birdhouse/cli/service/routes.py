@@ -53,7 +53,8 @@ def explain_routing(spec: Path, observation: bytes, age_s: float = 0.0) -> tuple
 
     Raises InputError.
     """
-    from gateway.observations.formats.documents import Malformed, from_json
+    from gateway.observations.formats.documents import from_json
+    from gateway.observations.formats.malformed import Malformed
     from topologies.spec.reader import load_spec
 
     table = load_spec(spec).gateway.table

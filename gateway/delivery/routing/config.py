@@ -8,7 +8,8 @@ from typing import Annotated
 
 import msgspec
 
-from gateway.delivery.routing.routes import DEAD_LETTER, DROP, STORE, TABLE, UNMATCHED, Route, Table
+from gateway.delivery.routing.names import DEAD_LETTER, DROP, STORE, UNMATCHED
+from gateway.delivery.routing.routes import TABLE, Route, Table
 from gateway.delivery.routing.targets import (
     Destination,
     Topic,

@@ -11,18 +11,10 @@ import msgspec
 
 from edge.observation import Observation
 from gateway.delivery.reading_values import MainValue, condition_fields
+from gateway.delivery.routing.names import DEAD_LETTER, DROP, STORE, UNMATCHED
 from gateway.observations.formats.full_kinds import noted_full_name
 from gateway.observations.readings import GAP_PAYLOAD
 
-STORE = "store"
-"""The built-in destination for the storage tier."""
-DROP = "drop"
-"""The built-in destination that discards observations."""
-
-UNMATCHED = "unmatched"
-"""The name of the default route."""
-DEAD_LETTER = "dead-letter"
-"""The name of the route for dead letters."""
 TABLE = "table"
 """The default destination of dead letters (`gateway.delivery.dead_letters`)."""
 

@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 import msgspec
 
 from edge.mqtt.messages import topic_matches
-from edge.star import FILTER
+from edge.star.topics import FILTER
 from underlay.errors import InputError
 
 _FIELD = re.compile(r"\{([^{}]*)\}")

@@ -12,7 +12,7 @@ from edge.events import AuditBegan, Audited, AuditEnded, Copy
 from edge.observation import Observation
 from gateway.delivery.destinations.dispatch import LANES
 from gateway.delivery.device_queue import Entry
-from gateway.delivery.routing.routes import STORE
+from gateway.delivery.routing.names import STORE
 from gateway.delivery.spool import PREFIX
 from gateway.events import ReadBack
 from gateway.experiments.auditing.listing import (

@@ -17,7 +17,8 @@ from gateway.delivery.dead_letters import DeadLetterRouter, as_problem
 from gateway.delivery.destinations.upstream import HOPS_MAX
 from gateway.delivery.destinations.webhook_messages import is_notice, unjudged_text
 from gateway.delivery.device_queue import Entry
-from gateway.delivery.routing.routes import DROP, STORE, Counts, Route, Table
+from gateway.delivery.routing.names import DROP, STORE
+from gateway.delivery.routing.routes import Counts, Route, Table
 from gateway.delivery.routing.verdicts import ReadingJudge
 from gateway.delivery.spool import Refusal
 from gateway.delivery.writer import Writer

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from edge.observation import DEAD_LETTERS, Arrived, Observation, ObservationId, Observed
 from edge.sink import SAMPLE_BYTES_MAX, Sink, Unreadable
 from gateway.delivery.dead_letters import Wrapped
-from gateway.delivery.routing.routes import DEAD_LETTER
+from gateway.delivery.routing.names import DEAD_LETTER
 from gateway.events import DeadLettered
 from gateway.ingest_log import IngestLog
 from gateway.messages import Undated

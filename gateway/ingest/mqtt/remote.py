@@ -29,7 +29,7 @@ from edge.mqtt.messages import (
 )
 from edge.mqtt.mosquitto import NEVER_EXPIRES
 from edge.sink import BrokerState, Busy, Kept, Unreadable
-from edge.star import SOURCES_CHANGED
+from edge.star.subscriber import SOURCES_CHANGED
 from gateway.ingest.mqtt.claim import CONNECTING, POLL_S, SessionClaim, SessionRecord
 from gateway.ingest.mqtt.deliveries import Deliveries
 from gateway.ingest.mqtt.intake import NAME, STORE_LANES, Contents, Intake, Origin, too_large

@@ -39,7 +39,7 @@ from edge.mqtt.messages import (
     subscription_identifier,
     topic_matches,
 )
-from edge.star import FILTER
+from edge.star.topics import FILTER
 from gateway.observations.formats.decoder import MALFORMED_TOPICS, subscriptions
 from gateway.observations.formats.filters import disjoint, filters_matching, overlap, without_covered
 from gateway.observations.formats.source import Source

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from functools import cache
 
 from edge.mqtt.messages import topic_matches
-from edge.star import FILTER
+from edge.star.topics import FILTER
 from gateway.observations.formats.filters import without_covered
 from gateway.observations.formats.reading import device_name
 from gateway.observations.formats.source import Source

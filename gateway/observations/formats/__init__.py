@@ -10,5 +10,6 @@
 - Which fields of a source's message are times? `timestamps`. Which dates a nested object? `nesting`.
 - When did a change happen that a bridge reports by itself? `last_contact`.
 - Which name and unit does a value get in the store? `reading`.
+- Which error does an invalid message raise? `malformed`.
 - When was a photograph taken? `exif`.
 """

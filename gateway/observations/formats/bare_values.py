@@ -7,7 +7,7 @@ from typing import Any
 
 from gateway.meaning import QUANTITIES, is_one_of
 from gateway.observations.formats.credentials import masked_text
-from gateway.observations.formats.documents import Malformed
+from gateway.observations.formats.malformed import Malformed
 from gateway.observations.formats.values import has_failed, scalar
 from gateway.tables.parsing.cells import GAP_FIELDS, is_marker
 

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from edge.mqtt.messages import topic_matches
 from edge.observation import Observation, ObservationId
-from edge.star import FILTER, topic_mismatch
+from edge.star.topics import FILTER, topic_mismatch
 from gateway.messages import Repeatable, Unidentified
 from gateway.observations.formats.bare_values import bare_value
 from gateway.observations.formats.batches import (
@@ -25,7 +25,6 @@ from gateway.observations.formats.batches import (
 )
 from gateway.observations.formats.credentials import MASK, is_credential_name, masked, masked_value
 from gateway.observations.formats.documents import (
-    Malformed,
     check_fields,
     check_length,
     check_name,
@@ -39,6 +38,7 @@ from gateway.observations.formats.filters import disjoint
 from gateway.observations.formats.forms import numbers_in, parse_form
 from gateway.observations.formats.full_kinds import note_kind
 from gateway.observations.formats.last_contact import LastContacts
+from gateway.observations.formats.malformed import Malformed
 from gateway.observations.formats.objects import ObjectReader
 from gateway.observations.formats.reading import Reading, check_series, device_name, kind_name
 from gateway.observations.formats.senml import ABSOLUTE_S_MIN, parse_cbor, read_pack

@@ -20,7 +20,7 @@ from gateway.meaning import (
     names_a_unit,
 )
 from gateway.observations.formats.credentials import MASK
-from gateway.observations.formats.documents import Malformed
+from gateway.observations.formats.malformed import Malformed
 from gateway.observations.formats.nesting import (
     Fields,
     Path,

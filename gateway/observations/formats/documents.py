@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from edge.observation import Observation, ObservationId
 from gateway.messages import Undated
 from gateway.observations.formats.credentials import MASK, is_credential_name, masked
+from gateway.observations.formats.malformed import Malformed, packed
 from gateway.observations.readings import MAP_OR_ARRAY, json_value
 from gateway.observations.times import as_unix, gateway_time, parse_time
 
@@ -36,19 +37,6 @@ _TEXT_OR_FAILED = re.compile(
 _MSGPACK_LONG_ARRAY = b"\xdd"
 _INTEGERS = range(-(2**63), 2**64)
 """The integers that msgpack can encode."""
-
-
-class Malformed(msgspec.DecodeError):
-    """The body is not a valid observation. `where` is the path of the bad field."""
-
-    def __init__(self, problem: str, where: str = "") -> None:
-        super().__init__(f"{problem} {where}".strip())
-        self.problem = problem
-        self.where = where
-
-
-class OtherFields(Malformed):
-    """The message is well formed, but has none of the fields that its source selects."""
 
 
 class Document(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -205,14 +193,6 @@ def converted(parsed: Any, type_: Any) -> Any:
         return msgspec.convert(parsed, type_)
     except (msgspec.ValidationError, OverflowError) as error:
         raise _malformed(error) from error
-
-
-def packed(value: Any, where: str = "") -> bytes:
-    """Encode a JSON value as a payload. Raises Malformed."""
-    try:
-        return msgspec.msgpack.encode(value)
-    except (OverflowError, RecursionError) as error:
-        raise Malformed("integers must fit in 64 bits", where) from error
 
 
 def check_length(count: int) -> None:

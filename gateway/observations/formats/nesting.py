@@ -13,7 +13,7 @@ from typing import Any
 
 from gateway.meaning import names_a_source
 from gateway.observations.formats.credentials import MASK
-from gateway.observations.formats.documents import Malformed
+from gateway.observations.formats.malformed import Malformed
 from gateway.observations.formats.timestamps import (
     DAY_S,
     Envelope,

@@ -22,8 +22,9 @@ from gateway.meaning import (
     value_fields,
 )
 from gateway.observations.formats.credentials import MASK, masked
-from gateway.observations.formats.documents import Malformed, check_length
+from gateway.observations.formats.documents import check_length
 from gateway.observations.formats.forms import credentials_in, numbers_in
+from gateway.observations.formats.malformed import Malformed
 from gateway.observations.formats.reading import Reading
 from gateway.observations.formats.source import Source, missing_field
 from gateway.observations.formats.timestamps import (

@@ -10,7 +10,7 @@ from math import isfinite
 from typing import Any, NamedTuple
 
 from gateway.meaning import DEVICE_NAMES, base_unit, convert, is_one_of, unit_name
-from gateway.observations.formats.documents import Malformed, packed
+from gateway.observations.formats.malformed import Malformed, packed
 
 _SEPARATORS = str.maketrans(" /:", "_.-")
 _INVALID = re.compile(r"[^A-Za-z0-9._-]")

@@ -29,8 +29,9 @@ from gateway.observations.formats.credentials import (
     masked_text,
     masked_value,
 )
-from gateway.observations.formats.documents import NAME_LENGTH_MAX, Malformed, check_fields, parse_json
+from gateway.observations.formats.documents import NAME_LENGTH_MAX, check_fields, parse_json
 from gateway.observations.formats.forms import credentials_in, parse_form
+from gateway.observations.formats.malformed import Malformed
 from gateway.observations.formats.senml import CBOR_BYTES_MAX, INVALID_CBOR
 
 PICTURE_STARTS = (b"\xff\xd8", b"\x89PNG")

@@ -12,7 +12,8 @@ import cbor2
 import msgspec
 
 from gateway.observations.formats.credentials import is_credential_name, masked_text, masked_value
-from gateway.observations.formats.documents import Malformed, check_fields, check_length, converted
+from gateway.observations.formats.documents import check_fields, check_length, converted
+from gateway.observations.formats.malformed import Malformed
 from gateway.observations.formats.reading import Reading
 from gateway.observations.formats.values import has_failed
 from gateway.tables.parsing.cells import GAP_FIELDS

@@ -15,17 +15,10 @@ from gateway.meaning import is_one_of, key_of
 from gateway.observations.formats.bare_values import check_is_no_picture
 from gateway.observations.formats.credentials import MASK, is_credential_name, is_credential_topic, masked
 from gateway.observations.formats.dialects import DIALECTS, Dialect
-from gateway.observations.formats.documents import (
-    FIELDS_MAX,
-    Malformed,
-    OtherFields,
-    check_fields,
-    check_name,
-    packed,
-    parse_message,
-)
+from gateway.observations.formats.documents import FIELDS_MAX, check_fields, check_name, parse_message
 from gateway.observations.formats.filters import is_filter, wildcard_values
 from gateway.observations.formats.forms import credentials_in, numbers_in, parse_form
+from gateway.observations.formats.malformed import Malformed, OtherFields, packed
 from gateway.observations.formats.nesting import Fields, Path, named_item_times, without_positions
 from gateway.observations.formats.reading import Reading, kind_name
 from gateway.observations.formats.senml import parse_cbor, read_pack

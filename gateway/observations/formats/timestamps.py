@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 from typing import Any, NamedTuple
 
 from gateway.meaning import key_of
-from gateway.observations.formats.documents import Malformed
+from gateway.observations.formats.malformed import Malformed
 from gateway.observations.formats.values import is_time_name, scalar, time_rank, times_in, unix_s_of, zoned_s
 from gateway.observations.times import UNIX_S_MIN
 from gateway.times import parse_iso, zone_of

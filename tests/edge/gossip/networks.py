@@ -7,7 +7,8 @@ from collections.abc import Iterable, Sequence
 from functools import partial
 from itertools import pairwise
 
-from edge.gossip import GossipConfig, Plumtree
+from edge.gossip.config import GossipConfig
+from edge.gossip.plumtree import Plumtree
 from edge.observation import Observation, ObservationId, Observed
 from underlay.faults import AnyFault
 from underlay.links.link import LinkSpec

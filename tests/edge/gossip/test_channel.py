@@ -8,8 +8,8 @@ from unittest.mock import Mock
 
 import pytest
 
-from edge.gossip import GossipConfig
 from edge.gossip.channel_grafts import ChannelGrafts
+from edge.gossip.config import GossipConfig
 from edge.gossip.messages import Batch, Copy, ItemId, StreamId
 from edge.gossip.outbox import Entry, Outbox, Urgency
 from edge.gossip.requests import Requests

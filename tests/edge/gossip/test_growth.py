@@ -5,8 +5,8 @@ from random import Random
 from hypothesis import given
 from hypothesis import strategies as st
 
-from edge.gossip import GossipConfig
 from edge.gossip.agenda import Agenda
+from edge.gossip.config import GossipConfig
 from edge.gossip.fetch import FetchScheduler
 from edge.gossip.item_store import ItemStore
 from edge.gossip.messages import ItemId, StreamId

@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from edge.gossip import GossipConfig
+from edge.gossip.config import GossipConfig
 from edge.gossip.fetch import MISSING_MAX, FetchScheduler
 from edge.gossip.frames import carries_payload
 from edge.gossip.item_store import ItemStore

@@ -8,7 +8,8 @@ from itertools import combinations
 
 import pytest
 
-from edge.gossip import GossipConfig, Plumtree
+from edge.gossip.config import GossipConfig
+from edge.gossip.plumtree import Plumtree
 from edge.observation import Observation, ObservationId, Observed
 from tests.edge.busy_sink import BusySink
 from tests.edge.gossip.networks import RADIO, WIFI_EDGE, WIRE, GossipNetwork, line

@@ -12,8 +12,9 @@ from random import Random
 
 import pytest
 
-from edge.gossip import GossipConfig, Plumtree
+from edge.gossip.config import GossipConfig
 from edge.gossip.messages import Gossip, Graft, IHave, ItemId, Offer, Prune, Want
+from edge.gossip.plumtree import Plumtree
 from edge.observation import Observation, ObservationId, Observed
 from tests.edge.gossip.networks import WIRE, GossipNetwork, line
 from underlay.faults import Crash, LinkDown, LinkUp, Restart

@@ -19,7 +19,8 @@ from edge.mqtt.messages import (
 from edge.mqtt.model_broker import BrokerConfig
 from edge.observation import Observation, ObservationId, Observed
 from edge.sink import Sink
-from edge.star import PublishConfig, Star, StarConfig, SubscribeConfig
+from edge.star.config import PublishConfig, StarConfig, SubscribeConfig
+from edge.star.node import Star
 from tests.edge.mqtt.loopback import PATIENT, needs_mosquitto
 from tests.edge.mqtt.testbeds import Modelled, Real
 from underlay.node import Node

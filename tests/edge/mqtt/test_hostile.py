@@ -23,7 +23,8 @@ from edge.mqtt.mosquitto import MESSAGE_BYTES_MAX
 from edge.mqtt.packets import MQTT_3_1_1
 from edge.mqtt.paho_binding import PACKET_BYTES_MAX
 from edge.observation import Observation, ObservationId, Observed
-from edge.star import PublishConfig, Star, StarConfig, SubscribeConfig
+from edge.star.config import PublishConfig, StarConfig, SubscribeConfig
+from edge.star.node import Star
 from tests.edge.busy_sink import BusySink, GotUnreadable
 from tests.edge.mqtt.loopback import PATIENCE_S, PATIENT, Broker, Loopback, needs_mosquitto, until
 from tests.edge.mqtt.mock_broker import HUB, MockBroker

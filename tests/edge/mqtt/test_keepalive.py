@@ -8,7 +8,8 @@ import msgspec
 
 from edge.mqtt.messages import CLIENT, Connect, Disconnected, Received
 from edge.mqtt.packets import MQTT_3_1_1
-from edge.star import Star, StarConfig, SubscribeConfig
+from edge.star.config import StarConfig, SubscribeConfig
+from edge.star.node import Star
 from tests.edge.mqtt.loopback import PATIENT, Loopback, until
 from tests.edge.mqtt.mock_broker import HUB, MockBroker
 from underlay.node import Node

@@ -29,7 +29,8 @@ from edge.mqtt.saved_sessions import SavedSession
 from edge.mqtt.session import SessionConfig
 from edge.observation import Observation, ObservationId, Observed
 from edge.sink import Kept, Sink
-from edge.star import PublishConfig, Star, StarConfig, SubscribeConfig
+from edge.star.config import PublishConfig, StarConfig, SubscribeConfig
+from edge.star.node import Star
 from tests.edge.mqtt.loopback import PATIENCE_S, PATIENT, Loopback, brokers, needs_mosquitto, until
 from tests.ports import free_port
 from underlay.messages import Message

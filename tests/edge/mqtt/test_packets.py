@@ -28,7 +28,8 @@ from edge.mqtt.packets import (
 )
 from edge.observation import Observation, ObservationId, Observed
 from edge.sink import Sink
-from edge.star import PublishConfig, Star, StarConfig, SubscribeConfig
+from edge.star.config import PublishConfig, StarConfig, SubscribeConfig
+from edge.star.node import Star
 from tests.edge.mqtt.loopback import PATIENT, Call, Loopback, brokers, needs_mosquitto, relay, until
 from tests.edge.mqtt.wire import Wire
 from tests.ports import free_port

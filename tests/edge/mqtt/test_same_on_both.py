@@ -20,7 +20,8 @@ from edge.mqtt.packets import MQTT_3_1_1, MQTT_5
 from edge.observation import Observation, ObservationId, Observed
 from edge.sink import Sink
 from edge.sleeping.star import SleepingStar
-from edge.star import PublishConfig, Star, StarConfig, SubscribeConfig
+from edge.star.config import PublishConfig, StarConfig, SubscribeConfig
+from edge.star.node import Star
 from tests.edge.mqtt.loopback import PATIENT, Loopback, brokers, needs_mosquitto, until
 from tests.edge.mqtt.wire import Wire
 from tests.ports import free_port

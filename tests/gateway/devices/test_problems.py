@@ -13,7 +13,7 @@ from gateway.devices.values import has_value
 from gateway.ingest.http.views.state import device_document
 from gateway.ingest.subjects import refusal_report, subject_of
 from gateway.messages import DeadLetters, Devices, Offered, Subject, TimeRange
-from gateway.observations.formats.documents import Malformed
+from gateway.observations.formats.malformed import Malformed
 from gateway.observations.formats.source import ESPHOME, READY_MADE, Source
 from gateway.observations.readings import JPEG_START
 from gateway.tables.parsing.cells import GAP_FIELDS

@@ -8,7 +8,7 @@ from cbor2 import dumps
 
 from gateway.ingest.cbor import cbor_to_json
 from gateway.observations.formats.decoder import Decoder
-from gateway.observations.formats.documents import Malformed
+from gateway.observations.formats.malformed import Malformed
 
 
 def read(body):

@@ -12,7 +12,8 @@ from typing import Literal
 
 import pytest
 
-from edge.gossip import GossipConfig, Plumtree
+from edge.gossip.config import GossipConfig
+from edge.gossip.plumtree import Plumtree
 from edge.mqtt.messages import CLIENT
 from edge.mqtt.model_broker import BrokerConfig
 from edge.mqtt.model_client import ModelClient
@@ -22,7 +23,8 @@ from edge.mqtt.paho_binding import PahoBinding
 from edge.mqtt.session import SessionConfig
 from edge.observation import Observation, ObservationId, Observed
 from edge.sensors.sensor import SensorConfig, Sensors
-from edge.star import PublishConfig, Star, StarConfig, SubscribeConfig
+from edge.star.config import PublishConfig, StarConfig, SubscribeConfig
+from edge.star.node import Star
 from gateway.delivery.spool import PREFIX, Bounds
 from gateway.ingest.shards import ShardsConfig, shard_plan
 from gateway.ingest.share import Share, ShareConfig

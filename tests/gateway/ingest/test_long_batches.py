@@ -8,7 +8,8 @@ import pytest
 
 from gateway.ingest import cbor
 from gateway.observations.formats import decoder, objects
-from gateway.observations.formats.documents import BATCH_MAX, Malformed
+from gateway.observations.formats.documents import BATCH_MAX
+from gateway.observations.formats.malformed import Malformed
 
 COUNT, TOPIC = 3 * BATCH_MAX, "birdhouse/pond/level"
 TIMED = [{"time": 1_780_000_000 + n, "level": 1.5} for n in range(COUNT)]

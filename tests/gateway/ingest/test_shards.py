@@ -22,7 +22,8 @@ from edge.mqtt.session import SessionConfig
 from edge.observation import Observation, ObservationId, Observed
 from edge.sensors.sensor import SensorConfig, Sensors
 from edge.sink import Kept
-from edge.star import PublishConfig, Star, StarConfig
+from edge.star.config import PublishConfig, StarConfig
+from edge.star.node import Star
 from gateway.ingest.precedence import preference, shard_of
 from gateway.ingest.shards import ShardsConfig, shard_plan
 from tests.addresses import own_addresses

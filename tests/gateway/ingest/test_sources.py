@@ -18,7 +18,9 @@ from edge.mqtt.messages import (
 )
 from edge.observation import Arrived, Observation
 from edge.sink import Busy, Kept, Unreadable
-from edge.star import Star, SubscribeConfig, Subscriber
+from edge.star.config import SubscribeConfig
+from edge.star.node import Star
+from edge.star.subscriber import Subscriber
 from gateway.ingest.shards import Shard
 from gateway.node import Gateway
 from gateway.observations.formats.decoder import Decoder

@@ -2,7 +2,7 @@
 
 import pytest
 
-from edge.star import Star
+from edge.star.node import Star
 from tests.topologies.laws.generator import Case
 from tests.topologies.laws.laws import each_observation_is_delivered_held_or_dropped
 from tests.topologies.laws.locations import locations

@@ -16,7 +16,8 @@ from edge.mqtt.packets import PORT
 from edge.mqtt.paho_binding import PahoBinding
 from edge.observation import ObservationId
 from edge.sensors.sensor import SensorConfig, Sensors
-from edge.star import PublishConfig, Star, StarConfig
+from edge.star.config import PublishConfig, StarConfig
+from edge.star.node import Star
 from gateway.ingest.precedence import preference, shard_of
 from tests.topologies.planning.plans import plan_of, simulated
 from topologies.network.topology import build_topology

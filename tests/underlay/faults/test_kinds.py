@@ -20,7 +20,7 @@ from underlay.faults import (
     TimedFault,
     cut_edges,
 )
-from underlay.faults.catalogue import flaw_of
+from underlay.faults.parameters import flaw_of
 from underlay.faults.verb import LinkFault
 from underlay.links.link import LinkSpec
 

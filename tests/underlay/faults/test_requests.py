@@ -12,7 +12,8 @@ import topologies
 from tests.underlay.faults.support import LINE
 from underlay.errors import InputError
 from underlay.faults import Crash, Degrade, Heal, LinkDown, OneWayCut, Partition, SlowDisk
-from underlay.faults.catalogue import KINDS, PARAMETERS
+from underlay.faults.catalogue import KINDS
+from underlay.faults.parameters import PARAMETERS
 from underlay.faults.requests import parse_request, resolve
 
 

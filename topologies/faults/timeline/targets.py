@@ -17,7 +17,7 @@ from topologies.spec.tables.faults import FaultKeys
 from topologies.spec.values import Globs
 from underlay.errors import InputError, unknown
 from underlay.faults import KINDS, AnyFault, BadSensor, Degrade, Partition
-from underlay.faults.catalogue import PARAMETERS
+from underlay.faults.parameters import PARAMETERS
 from underlay.faults.requests import FaultRequest, parse_request, resolve
 from underlay.network import Channel, Link, Network
 

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from math import inf
 from typing import NamedTuple
 
-from gateway.delivery.routing.routes import STORE
+from gateway.delivery.routing.names import STORE
 from topologies.metrics.records import Topic, reads
 from underlay.node import device_of
 from underlay.tracing.trace import Record

@@ -23,7 +23,9 @@ from edge.mqtt.saved_sessions import SavedSession
 from edge.mqtt.session import SessionConfig
 from edge.sleeping.cycle import DutyCycle
 from edge.sleeping.star import SleepingStar
-from edge.star import FILTER, Star, StarConfig
+from edge.star.config import StarConfig
+from edge.star.node import Star
+from edge.star.topics import FILTER
 from edge.viewers.star import CLIENT as VIEWERS_CLIENT
 from edge.viewers.star import StarViewers, SubscribedViewers
 from gateway.delivery.destinations.topics import paho_client

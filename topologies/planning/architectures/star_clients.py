@@ -28,7 +28,7 @@ from edge.mqtt.model_client import SILENCE_KEEPALIVES
 from edge.mqtt.mosquitto import NEVER_EXPIRES
 from edge.mqtt.session import SessionConfig
 from edge.sleeping.cycle import SleepConfig
-from edge.star import PublishConfig, StarConfig, SubscribeConfig
+from edge.star.config import PublishConfig, StarConfig, SubscribeConfig
 from topologies.network.nat import Barriers
 from topologies.planning.airtime import observation_bytes
 from topologies.planning.experiment import Experiment

@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING, Annotated, Literal, cast
 import msgspec
 
 from topologies.spec.values import Globs, Kbps, PositiveSeconds, Ratio, Seconds, Table
-from underlay.faults.catalogue import KINDS, PARAMETERS, with_parameters
+from underlay.faults.catalogue import KINDS
+from underlay.faults.parameters import PARAMETERS, with_parameters
 
 Count = Annotated[int, msgspec.Meta(ge=1)]
 Name = Annotated[str, msgspec.Meta(min_length=1, max_length=80)]

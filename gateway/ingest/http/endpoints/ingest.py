@@ -21,7 +21,7 @@ from gateway.ingest.http.errors import Problem, json_response
 from gateway.ingest.subjects import empty_report, refusal_report, subject_of
 from gateway.messages import Subject
 from gateway.observations.formats.decoder import CAPTURED_AT, EMPTY_BODY, JSON, MEDIA_TYPES, MSGPACK, Decoder
-from gateway.observations.formats.documents import Malformed
+from gateway.observations.formats.malformed import Malformed
 from gateway.observations.formats.source import Source
 from gateway.observations.validation import Limits, size_error
 from underlay.hosting.uploads import SMALL_BYTES

@@ -18,7 +18,7 @@ from starlette.requests import ClientDisconnect
 from edge.observation import DEAD_LETTERS, Observation, series_prefix
 from gateway.dashboard import page_files
 from gateway.delivery.dead_letters import Wrapped
-from gateway.delivery.routing.routes import DEAD_LETTER
+from gateway.delivery.routing.names import DEAD_LETTER
 from gateway.ingest.http.answers import DeadLetterPage, StoredDeadLetter, StoredObservation
 from gateway.ingest.http.body_reader import until_disconnected
 from gateway.ingest.http.clients.node_client import NodeClient

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from gateway.delivery.undated import SharedDates, needs_shared_date
 from gateway.observations.formats.decoder import Decoder
-from gateway.observations.formats.documents import Malformed
+from gateway.observations.formats.malformed import Malformed
 from gateway.observations.formats.source import Source
 from tests.gateway.interleaving import Gateways
 from tests.gateway.observations.formats.decoding import NOON, values

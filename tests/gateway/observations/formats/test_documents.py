@@ -15,7 +15,8 @@ from hypothesis import strategies as st
 
 from edge.observation import Observation, ObservationId
 from edge.sensors.datasets import Measurement, Motion
-from gateway.observations.formats.documents import Malformed, from_json, from_msgpack, to_document
+from gateway.observations.formats.documents import from_json, from_msgpack, to_document
+from gateway.observations.formats.malformed import Malformed
 from gateway.observations.readings import decode_reading
 
 NOW = 1000.0

@@ -11,7 +11,8 @@ from edge.observation import Observation, ObservationId
 from gateway.ingest.cbor import cbor_to_json
 from gateway.observations.formats import objects
 from gateway.observations.formats.decoder import JSON, SENML_JSON, Decoder
-from gateway.observations.formats.documents import FIELDS_MAX, MESSAGE_FIELDS_MAX, NAME_LENGTH_MAX, Malformed
+from gateway.observations.formats.documents import FIELDS_MAX, MESSAGE_FIELDS_MAX, NAME_LENGTH_MAX
+from gateway.observations.formats.malformed import Malformed
 from tests.gateway.observations.formats.decoding import NOON, OWN, TASMOTA, ZIGBEE, decode
 
 FULL = {f"k{n}": n for n in range(FIELDS_MAX)}

@@ -9,11 +9,12 @@ from hypothesis import strategies as st
 
 from edge.mqtt.messages import Received
 from edge.observation import Arrived
-from edge.star import SubscribeConfig, Subscriber
+from edge.star.config import SubscribeConfig
+from edge.star.subscriber import Subscriber
 from gateway.mapreduce.data.counters import Counters
 from gateway.mapreduce.data.records import GUESSED, Record
 from gateway.observations.formats.decoder import Decoder
-from gateway.observations.formats.documents import Malformed
+from gateway.observations.formats.malformed import Malformed
 from gateway.observations.formats.source import READY_MADE
 from gateway.observations.readings import value_candidates
 from gateway.tables.parsing.cells import GAP_FIELDS

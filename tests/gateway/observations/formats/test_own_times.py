@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from gateway.observations.formats.decoder import Decoder
-from gateway.observations.formats.documents import Malformed
+from gateway.observations.formats.malformed import Malformed
 from gateway.observations.formats.source import READY_MADE, Source
 from gateway.observations.formats.timestamps import DAY_S, UnplacedTime
 from tests.gateway.observations.formats.decoding import NOON, OWN, ZIGBEE

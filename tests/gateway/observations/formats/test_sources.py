@@ -6,7 +6,7 @@ import pytest
 
 from gateway.delivery.undated import needs_shared_date
 from gateway.observations.formats.decoder import Decoder
-from gateway.observations.formats.documents import Malformed
+from gateway.observations.formats.malformed import Malformed
 from gateway.observations.formats.source import Source
 from gateway.observations.readings import decode_reading, is_event
 from tests.gateway.observations.formats.decoding import NOON

@@ -6,7 +6,7 @@ import tomli_w
 from msgspec.structs import replace
 
 import topologies
-from edge.star import Subscriber
+from edge.star.subscriber import Subscriber
 from tests.topologies.made_up_runs import arrived, made, write_run
 from tests.topologies.simulating import simulate
 from topologies.explaining.why import fates_text

@@ -10,7 +10,7 @@ from edge.mqtt.model_broker import BrokerConfig
 from edge.mqtt.model_client import SILENCE_KEEPALIVES
 from edge.mqtt.packets import BROKER
 from edge.mqtt.session import SessionConfig
-from edge.star import PublishConfig
+from edge.star.config import PublishConfig
 from topologies.metrics.ledger.architectures.base import FULL_RATIO, Architecture, Wait
 from topologies.metrics.ledger.blockages import blocks
 from topologies.metrics.ledger.causes import SPOOL_KEYS, DelayClaim, Finding
