@@ -1,4 +1,4 @@
-"""The whole commands that a user waits for first: `check`, small runs, `why`, a report, the quickstart.
+"""Whole commands that a user waits for first: `check`, small runs, `why`, a job, a report, the quickstart.
 
     python -m bench.start [--rounds 5] [--beside CHECKOUT] [NAME ...]
 
@@ -41,6 +41,7 @@ COMMANDS = {
     "check": "check new.toml",
     "run": "run smallest.toml --fabric simulation --no-report",
     "why": "why runs/smallest-1",
+    "job": "job run hourly --input day.csv",
     "thousand": "run thousand.toml --fabric simulation --no-report",
     "run-and-report": "run smallest.toml --fabric simulation",
     "compare": "compare --fabric simulation",
@@ -61,12 +62,18 @@ def measure(command: str, checkout: Path, folder: Path) -> tuple[float, float]:
 
 
 def prepare(checkout: Path, folder: Path) -> None:
-    """Write the specs, and fill the cache of bytecode."""
+    """Write the specs and a table of 100 kB, and fill the cache of bytecode."""
     folder.mkdir()
     (folder / "smallest.toml").write_text(SMALLEST, encoding="utf-8")
     (folder / "thousand.toml").write_text(THOUSAND, encoding="utf-8")
-    for command in ("new new.toml", COMMANDS["check"], COMMANDS["run-and-report"], COMMANDS["why"]):
-        measure(command, checkout, folder)
+    with (folder / "day.csv").open("w", encoding="utf-8") as table:
+        table.write("time,device,temperature,humidity\n")
+        for n in range(2880):
+            hour, minute = divmod(n // 2, 60)
+            table.write(f"2025-05-01T{hour:02}:{minute:02}:00Z,box{n % 2},1{n % 97 / 10},5{n % 89 / 10}\n")
+    measure("new new.toml", checkout, folder)
+    for name in ("check", "run-and-report", "why", "job"):
+        measure(COMMANDS[name], checkout, folder)
 
 
 def _children_cpu_s() -> float:

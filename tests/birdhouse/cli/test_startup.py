@@ -21,15 +21,22 @@ LIBRARIES = {"aiocoap", "asyncio", "distributed", "dns", "duckdb", "fastapi", "j
 LIBRARIES |= {"mininet", "networkx", "paho", "rocksdict", "scapy"}
 OPTIONAL_PARTS = {"gateway.mapreduce.compute.tasks", "gateway.node", "kv.machine", "topologies.studies"}
 OPTIONAL_PARTS |= {"topologies.spec.files.formats", "gateway.tables.parsing.rows"}
+NETWORKS = {"topologies.network", "topologies.planning.plan", "underlay.simulation"}
 COMMANDS = [
     # The command, and what else it does not need.
     ("check small.toml", {"numpy", "topologies.metrics", "underlay.simulation"}),
     ("run small.toml --fabric simulation --no-report --out run", set()),
-    (
-        "why run",
-        {"topologies.network", "topologies.planning.plan", "topologies.spec.model", "underlay.simulation"},
-    ),
+    ("why run", NETWORKS | {"topologies.spec.model"}),
 ]
+OWN_PACKAGES = {"birdhouse", "edge", "gateway", "kv", "topologies", "underlay"}
+OWN_MODULES_MAX = {"check": 530, "why": 415, "job": 355}
+"""About 3 % above today's counts. A module costs about a millisecond."""
+
+
+def assert_few_own_modules(name, loaded):
+    count = sum(module.partition(".")[0] in OWN_PACKAGES for module in loaded)
+    advice = "Find the new imports with PYTHONPROFILEIMPORTTIME=1. If it uses them, raise OWN_MODULES_MAX."
+    assert 0 < count <= OWN_MODULES_MAX[name], f"`{name}` imports {count} own modules. {advice}"
 
 
 def modules_loaded_by(command, folder):
@@ -56,6 +63,9 @@ def test_a_command_imports_only_what_it_needs(tmp_path):
         )
         assert "topologies.formats" in loaded
         assert loaded & (LIBRARIES | OPTIONAL_PARTS | needless) == set(), advice
+        name = command.split()[0]
+        if name in OWN_MODULES_MAX:
+            assert_few_own_modules(name, loaded)
 
 
 @pytest.mark.integration
@@ -64,6 +74,8 @@ def test_a_small_job_imports_neither_the_spec_model_nor_the_store(tmp_path):
     loaded = modules_loaded_by("job run hourly --input day.csv", tmp_path)
     assert "gateway.mapreduce.compute.tasks" in loaded
     assert loaded & (LIBRARIES - {"asyncio"} | {"topologies.spec.reader", "kv.machine"}) == set()
+    assert loaded & {"chardet", "underlay.faults"} == set()
+    assert_few_own_modules("job", loaded)
 
 
 @pytest.mark.integration
