@@ -99,7 +99,6 @@ def query(
                 job,
                 table=table,
                 casts=casts,
-                units=(),
                 parameters=dict(parameters or {}),
                 **bounds,
             )

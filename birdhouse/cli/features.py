@@ -133,4 +133,4 @@ def _sql(folder: Path) -> None:
     file = str(folder / "readings.parquet")
     with duckdb.connect(config={"autoinstall_known_extensions": False}) as database:
         database.sql("SELECT 1714521600 AS time, 'pond' AS device, 21 AS temperature").write_parquet(file)
-    run_sql("SELECT count(*) FROM readings", [file], TableOptions(), units=())
+    run_sql("SELECT count(*) FROM readings", [file], TableOptions())

@@ -9,7 +9,6 @@ Start with `api.job_runs`, which follows a job from its file to its result:
 - `executors` run the tasks on this machine, on Dask, or on a deployment's `engine`.
 - `compute` runs a single task, with `columnar` as its fast path.
 - `output` formats the result, and turns the tasks' `facts` into warnings.
-- `inference` finds the rules of a job that does not state `units`.
 
 `sql` is the job behind a query of the store, and `in_network` aggregates on the devices themselves.
 

@@ -19,7 +19,7 @@ Here, one task has read power in W and another in kW. Only the second must run a
 (False, True)
 
 The executor asks again after the repeated tasks, until none must run again. A target can also be `Watch`,
-which converts nothing: the task reports how the job uses each unit. `inputs.units` chooses the targets.
+which converts nothing: the task reports the keys that each unit reaches. `inputs.units` chooses them.
 """
 
 from __future__ import annotations
@@ -104,7 +104,7 @@ class Facts(msgspec.Struct, frozen=True, omit_defaults=True):
     def check(self, job_name: str) -> None:
         """Raise BadFile if these facts of all map tasks allow no valid result."""
         if self.units:
-            self.units.check(f"job {job_name}")
+            self.units.check(job_name)
         if self.added_levels == LEVELS and self.level_sum_by is not None:
             raise level_sum_error(self.level_sum_by)
 

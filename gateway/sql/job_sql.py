@@ -33,11 +33,10 @@ from gateway.mapreduce.duplicates.planning import (
 from gateway.mapreduce.inputs.bounds import narrowed
 from gateway.mapreduce.inputs.day_zone import about_day_zone, day_zone
 from gateway.mapreduce.inputs.splits import AmbiguousFile, BadFile, InputPlan, Selection, plan_inputs
-from gateway.mapreduce.inputs.units import UNIT_RULE_PARAMETER, Conversions
+from gateway.mapreduce.inputs.units import UNIT_RULE_PARAMETER
 from gateway.mapreduce.loading.job_input import expected_input
 from gateway.mapreduce.model.job import (
     SAME_INSTANT_PARAMETER,
-    UNIT_PARAMETER,
     JobSource,
     Plain,
     unit_rule,
@@ -60,7 +59,7 @@ from gateway.sql.source import FILE_COLUMN, source_of_files
 from gateway.sql.source_codes import check_query_codes
 from gateway.sql.stored_readings import fill_units, show_full_kinds, spell_as_in_query
 from gateway.sql.stored_source import views_of_store
-from gateway.sql.unit_check import may_convert, needed_conversions
+from gateway.sql.unit_check import check_units, may_convert
 from gateway.sql.usage import QueryUsage, without_comments
 from gateway.storage.import_records.catalogue import fetch_catalogue, tables_of
 from gateway.storage.import_records.tables import ImportedTable
@@ -87,19 +86,17 @@ def run_sql(
     until: str | None = None,
     at: str | ApiClient = "",
     casts: dict[str, str] | None = None,
-    units: Conversions = (),
     parameters: dict[str, Plain] | None = None,
 ) -> Outcome:
     """Query files, or without `inputs` a snapshot of the store. Raises InputError or JobFailed.
 
-    `casts` are those of `job_frames.sql_casts`, if the file was written from a DataFrame. `units` are the
-    conversions that a trial of the query has shown to be necessary. `parameters` may state a unit rule, and
-    over files which copies count.
+    `casts` are those of `job_frames.sql_casts`, if the file was written from a DataFrame. `parameters` may
+    state a unit rule, and over files which copies count.
     """
     check_query(query)
     paths = input_files(inputs)
     with unchanged(paths):
-        return _run_sql(query, paths, table, since, until, at, casts, units, parameters)
+        return _run_sql(query, paths, table, since, until, at, casts, parameters)
 
 
 def _run_sql(
@@ -110,7 +107,6 @@ def _run_sql(
     until: str | None,
     at: str | ApiClient,
     casts: dict[str, str] | None,
-    units: Conversions,
     parameters: dict[str, Plain] | None,
     marked: InputPlan | None = None,
     file_zone: str | None = None,
@@ -149,8 +145,8 @@ def _run_sql(
     if BAD_ROWS_PARAMETER in parameters:
         stated_limit = {BAD_ROWS_PARAMETER: parameters[BAD_ROWS_PARAMETER]}
         export = replace(export, parameters=export.parameters | stated_limit)
-    if rule == "keep" or (not rule and may_convert(query)):
-        export = _with_units(export, units)
+    if rule == "keep" or (not rule and may_convert(usage)):
+        export = replace(export, parameters=export.parameters | {UNIT_RULE_PARAMETER: "keep"})
     if marked:
         plan = marked
     elif needs_readings:
@@ -160,7 +156,7 @@ def _run_sql(
     if file_zone is None and not table.timezone and (since or until or _may_use_times(usage, plan)):
         file_zone = day_zone(plan.tables, partial(_depends_on_zone, usage, bounds))
         if file_zone:
-            return _run_sql(query, paths, table, since, until, at, casts, units, parameters, plan, file_zone)
+            return _run_sql(query, paths, table, since, until, at, casts, parameters, plan, file_zone)
 
     of_codes = check_query_codes(plan.tables, usage, reads_source=needs_source, reads_readings=needs_readings)
     announce("loading the data")
@@ -205,7 +201,7 @@ def _run_sql(
             raise AmbiguousFile(without_repeats.doubt, [COUNT_ONCE, COUNT_ALL])
         if without_repeats.files != plan.files:
             return _run_sql(
-                query, paths, table, since, until, at, casts, units, parameters, without_repeats, file_zone
+                query, paths, table, since, until, at, casts, parameters, without_repeats, file_zone
             )
         if not same_instant and plan.has_overlap and aggregates(database, usage):
             _check_same_instants(usage, export, plan, loaded.findings)
@@ -215,11 +211,8 @@ def _run_sql(
             fill_units(database, usage)
         if needs_readings and not needs_source and selection == Selection():
             diagnostics += _about_kind(database, usage)
-        needed_units = needed_conversions(database, query, plan, loaded.facts.units, rule)
-        if not set(needed_units).issubset(units):
-            # The query mixes units, so load the data again with conversions.
-            units += needed_units
-            return _run_sql(query, paths, table, since, until, at, casts, units, parameters)
+        if not rule and loaded.facts.units:
+            check_units(database, usage, loaded.facts.units)
         if needs_source:  # its columns have the units of their headings, not those of the readings
             loaded = replace(loaded, facts=replace(loaded.facts, units=None))
         diagnostics += about_levels(database, usage, plan)
@@ -286,12 +279,6 @@ def _needs_readings(query: str, usage: QueryUsage, *, from_files: bool) -> bool:
     if from_files:
         return not _needs_source(usage) or usage.reads_from("readings")
     return needs_data(query)  # over the store, `source` is built from the readings
-
-
-def _with_units(export: JobSource, units: Conversions) -> JobSource:
-    """Make the export convert these kinds, and leave all others in their own units."""
-    chosen = {UNIT_PARAMETER + kind: unit for kind, unit in units}
-    return replace(export, parameters={**export.parameters, **chosen, UNIT_RULE_PARAMETER: "keep"})
 
 
 def needs_data(query: str) -> bool:

@@ -1,4 +1,7 @@
-"""Programs that got a right result from readings in several units. Release 0.3.0 passes these tests too."""
+"""Programs that got a right result from readings in several units.
+
+Over units that convert, they now stop, and give that result once they state `keep`.
+"""
 
 import json
 
@@ -11,6 +14,7 @@ from edge.observation import Observation, ObservationId
 from gateway.mapreduce import JobSource
 from gateway.sql.job_sql import run_sql
 from tests.gateway.mapreduce.scene import IMPORT, Scene
+from underlay.errors import InputError
 
 pytestmark = pytest.mark.integration
 
@@ -20,11 +24,15 @@ METERS = [("a", 0, 1000, "W"), ("a", 1, 400, "W"), ("b", 0, 2, "kW")]
 APPARENT = [("a", 0, 800, "W"), ("b", 0, 1000, "VA")]
 REPLACED = [("a", 0, 800, "W"), ("a", 1, 1000, "VA")]
 RESCALED = [("a", 0, 800, "W"), ("a", 1, 2, "kW")]
+KEEP = {"input.unit.*": "keep"}
 MODULE = "FACTORS = {'a': 1, 'b': 1000}\ndef watts(r): return r.value * FACTORS[r.device]\n"
 
 
 def mapped(pairs, reduced="sum(values)"):
     return f"map(lambda r: {pairs}, lambda key, values: {{'x': {reduced}}})"
+
+
+ONLY_B = mapped("[(0, r.value * 1000)] if r.device == 'b' else []")
 
 
 @pytest.mark.parametrize(
@@ -36,7 +44,7 @@ def mapped(pairs, reduced="sum(values)"):
         (METERS, mapped("[(r.device, r.value), ('total', watts(r))]"), [1400, 2, 3400]),
         (METERS, mapped("[(r.device, r.value)]", "sum(values) * FACTORS[key]"), [1400, 2000]),
         (METERS, mapped("[(0, (r.device, r.value))]", "sum(FACTORS[d] * v for d, v in values)"), [3400]),
-        (METERS, mapped("[(0, r.value * 1000)] if r.device == 'b' else []"), [2000]),
+        (METERS, ONLY_B, [2000]),
         (METERS, mapped("[(0, 1)] if watts(r) < 3000 else []"), [3]),
         (METERS, mapped("[(r.fields['unit'], r.value)]"), [1400, 2]),
         (METERS, "value(watts).aggregate(x=Sum())", [3400]),
@@ -62,6 +70,10 @@ def test_a_job_over_the_store_keeps_its_result(tmp_path, monkeypatch, readings, 
     scene.store(observations)
     text = f"{IMPORT}from meter_factors import *\njob = Observations('power').{query}"
     state = scene.finished(scene.submit(JobSource("j", "j.py", text)))
+    reads_one_device = query == ONLY_B
+    if readings in (METERS, RESCALED) and not reads_one_device:
+        assert "does not state who converts" in state.problem
+        state = scene.finished(scene.submit(JobSource("j", "j.py", text, KEEP)))
     assert not state.problem
     assert [row["x"] for _, row in scene.result(state.id).rows()] == expected
 
@@ -97,6 +109,11 @@ def test_a_query_of_exported_readings_keeps_its_result(tmp_path, readings, query
         for device, hour, value, unit in readings:
             head = {"device": device, "sequence": hour, "kind": "power", "t_event": MAY_S + 3600 * hour}
             print(json.dumps(head | {"payload": {"value": value, "unit": unit}}), file=file)
+    parameters = {}
+    if readings in (METERS, RESCALED):
+        with pytest.raises(InputError, match="does not state who converts"):
+            run_sql(f"select {query}", [path], TableOptions())
+        parameters = KEEP
     # `birdhouse.query` does the same in a new process, whose start would take most of the time.
-    result = QueryResult(run_sql(f"select {query}", [path], TableOptions()))
+    result = QueryResult(run_sql(f"select {query}", [path], TableOptions(), parameters=parameters))
     assert sorted(row["x"] for row in result.rows) == expected

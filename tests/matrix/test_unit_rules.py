@@ -95,8 +95,11 @@ def test_tables_and_imports_are_converted_unless_a_rule_says_otherwise(data, rou
     assert answer(code, data, "convert") == converted
     assert answer(code, data, keep) == written
     for rule in [""] if keep == "keep" else ["", "keep"]:
-        converts_itself = route == "payloads" and case != "none"
-        assert answer(code, data, rule) == (written if converts_itself else converted)
+        if route == "payloads":
+            with pytest.raises(birdhouse.InputError, match="does not state who converts"):
+                answer(code, data, rule)
+        else:
+            assert answer(code, data, rule) == converted
 
 
 @pytest.mark.parametrize("route", ["file", "import"])
@@ -147,9 +150,25 @@ def test_a_reader_exports_an_import_in_its_stored_unit(data, form):
 
 
 @pytest.mark.parametrize("route", ["payloads"])
-def test_sql_without_an_operator_is_tried_on_stored_readings(data):
-    assert answer(mean("sql", "power", "V", "multiply(V, 1000)"), data) == 1000
-    assert answer(mean("sql", "power", "least(V, 5000)", "least(V, 5)"), data) == 500.5
+def test_sql_that_calculates_without_an_operator_stops_too(data):
+    for terms in (("V", "multiply(V, 1000)"), ("least(V, 5000)", "least(V, 5)")):
+        with pytest.raises(birdhouse.InputError, match="does not state who converts"):
+            answer(mean("sql", "power", *terms), data)
+
+
+def test_sql_over_the_store_stops_under_any_spelling_of_the_kind(tmp_path):
+    with closing(Servers("off")) as servers:
+        folder = servers.service.folder
+        for device, value, unit in (("a", 1000, "W"), ("b", 3, "kW")):
+            path = tmp_path / f"{device}.csv"
+            path.write_text(f"time,Power ({unit}),Rain\n{MAY_S},{value},2\n")
+            birdhouse.import_files(path, folder)
+        total = "select sum(2 * value) x from readings where kind = '{}'"
+        assert answer(total.format("Rain"), folder) == 8
+        for kind in ("power", "Power"):
+            with pytest.raises(birdhouse.InputError, match="does not state who converts"):
+                answer(total.format(kind), folder)
+            assert answer(total.format(kind), folder, "convert") == 8000
 
 
 def test_a_threshold_applies_to_the_stored_unit_of_an_import_with_one_unit(tmp_path):

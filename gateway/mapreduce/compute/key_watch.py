@@ -1,11 +1,11 @@
 """Follows each unit of a kind through a repeated map task, after the first run has found several.
 
-For a job without code of its own, it records which keys of the result each unit reaches. A key with
-both W and VA stops the job. Code that states no rule goes to `JobTrials` instead.
+What it records depends on its `Purpose`. It never calls a user's code.
 """
 
 from __future__ import annotations
 
+import re
 from array import array
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
@@ -13,23 +13,25 @@ from contextlib import suppress
 from copy import copy
 from fnmatch import fnmatchcase
 from itertools import combinations
+from typing import Literal
 
 import numpy as np
+from xxhash import xxh3_64_intdigest
 
 from gateway.mapreduce.aggregates import takes_numbers
 from gateway.mapreduce.data import keys
 from gateway.mapreduce.data.counters import Counters
 from gateway.mapreduce.data.records import AnyRecord, Record
 from gateway.mapreduce.data.sorted_runs import Pair
-from gateway.mapreduce.inference import JobTrials
 from gateway.mapreduce.inputs.payload_units import stated_unit, value_field
-from gateway.mapreduce.inputs.unit_evidence import UnitUse
+from gateway.mapreduce.inputs.units import UnitUse
 from gateway.mapreduce.loading.usage import fields_read_by
 from gateway.mapreduce.model.grouping import Grouping
 from gateway.mapreduce.model.job import Job
 from gateway.mapreduce.model.operators import Collector
-from gateway.mapreduce.model.outputs import hash_of, outputs_of
+from gateway.mapreduce.model.outputs import outputs_of
 from gateway.mapreduce.model.query import ATTRIBUTES, VALUE
+from gateway.meaning import unit_name
 from gateway.tables.checking.units import heading_unit, units_as_read
 from gateway.tables.columns.headings import heading_of
 from gateway.tables.layout import Layout
@@ -38,16 +40,25 @@ KEYS_MAX = 20_000
 """The number of keys that a task may report, so that its report fits in a value of the store."""
 _ANY = ""
 """Stands for every device or every kind."""
+_WORD = re.compile(r"""[^\s'"()\[\]{},;:|=_]+""")
+
+Purpose = Literal["clashes", "units in keys", "user code"]
+"""What a watch finds out about each unit.
+
+- `clashes`: which keys of the result it reaches. A key with both W and VA stops the job.
+- `units in keys`: whether a key names it. If none does, the readings are converted.
+- `user code`: only whether the job's code accepts a reading in it. The job must then state its `units`.
+"""
 
 
 class KeyWatch:
     """Collects a map task's `UnitUse` for each unit of some kinds."""
 
-    def __init__(self, job: Job, kinds: Sequence[str], *, with_trials: bool) -> None:
+    def __init__(self, job: Job, kinds: Sequence[str], purpose: Purpose) -> None:
         self._job = job
         self._operator = job.does
         self._kinds = kinds
-        self._trials = JobTrials(self._operator) if with_trials else None
+        self._purpose = purpose
         self._table_units: dict[tuple[str, str], str] | None = None
         """By device and kind, either of which may be `_ANY`. None while the records have payloads."""
         self._columns: list[tuple[str, str, str]] = []
@@ -55,6 +66,8 @@ class KeyWatch:
         """What the job calls the table's column of values."""
         self._destinations: dict[tuple[str, str], array[int]] = defaultdict(lambda: array("Q"))
         """The hashes of the keys, by kind and unit."""
+        self._is_in_key = defaultdict[tuple[str, str], bool](bool)
+        """Whether some key names the unit, by kind and unit."""
 
     def watching(self, collector: Collector) -> Collector:
         """Make a collector show its records to this watch."""
@@ -79,25 +92,26 @@ class KeyWatch:
                         self._add_number(record, names, pattern, unit)
 
     def report(self) -> dict[str, dict[str, UnitUse]]:
-        if self._trials:
-            by_group = self._trials.uses()
-        else:
-            sample = _sample(self._destinations)
-            by_group = {group: UnitUse(destinations=tuple(hashes)) for group, hashes in sample.items()}
         uses: dict[str, dict[str, UnitUse]] = {kind: {} for kind in self._kinds}
-        for (kind, unit), use in by_group.items():
-            uses[kind][unit] = use
+        for (kind, unit), is_in_key in self._is_in_key.items():
+            uses[kind][unit] = UnitUse(is_in_key=is_in_key)
+        for (kind, unit), hashes in _sample(self._destinations).items():
+            uses[kind][unit] = UnitUse(destinations=tuple(hashes))
         return uses
 
     def _add_number(self, record: Record, names: tuple[str, ...], kind: str, unit: str) -> None:
-        grouping = self._operator
-        if self._trials:
-            self._trials.add(record, names, kind, unit)
-        elif isinstance(grouping, Grouping):
-            for place, (key, _) in outputs_of(grouping, record).items():
-                if _reads_number(grouping.columns[place].value, record, names):
-                    for cell in self._cells(grouping, key, place, record.t_event):
-                        self._destinations[kind, unit].append(hash_of(keys.pack(cell)))
+        operator = self._operator
+        if self._purpose == "user code":
+            self._is_in_key[kind, unit] = True  # it may be, so nothing is converted
+        elif self._purpose == "units in keys":
+            keys_text = " ".join(repr(key) for key, _ in outputs_of(operator, record).values())
+            self._is_in_key[kind, unit] |= unit in map(unit_name, _WORD.findall(keys_text))
+        elif isinstance(operator, Grouping):
+            for place, (key, _) in outputs_of(operator, record).items():
+                if _reads_number(operator.columns[place].value, record, names):
+                    for cell in self._cells(operator, key, place, record.t_event):
+                        key_hash = xxh3_64_intdigest(ascii(keys.pack(cell)).encode())
+                        self._destinations[kind, unit].append(key_hash)
 
     def _cells(self, grouping: Grouping, key: keys.Key, place: int, t_event: float) -> list[keys.Key]:
         """The parts of the result in which an output is combined with others."""
@@ -196,10 +210,7 @@ class _WatchedCollector:
 
 
 def _copy(record: Record) -> Record:
-    """Copy a record for a trial.
-
-    A job may change its record. And the record itself must show whether the job has decoded it.
-    """
+    """Copy a record, because the original must show whether the job itself has decoded it."""
     duplicate = copy(record)
     duplicate.fields = duplicate.fields.copy()
     return duplicate

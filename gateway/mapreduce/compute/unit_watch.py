@@ -27,7 +27,7 @@ from gateway.mapreduce.aggregates import (
 )
 from gateway.mapreduce.aggregates.direction import MeanOfRadians
 from gateway.mapreduce.columnar.batch import Batch
-from gateway.mapreduce.compute.key_watch import KeyWatch, column_units
+from gateway.mapreduce.compute.key_watch import KeyWatch, Purpose, column_units
 from gateway.mapreduce.compute.profiling import series_of
 from gateway.mapreduce.compute.radians import marked_readings, marked_rows
 from gateway.mapreduce.compute.restart import RestartWithJob
@@ -43,7 +43,9 @@ from gateway.mapreduce.inputs.units import (
     Targets,
     UnitReport,
     Watch,
+    units_question,
 )
+from gateway.mapreduce.jobs import is_ready_made
 from gateway.mapreduce.loading.usage import find_usage, wanted_of
 from gateway.mapreduce.model.directions import expects_radians, for_radians, is_direction, names_radians
 from gateway.mapreduce.model.getters import DeclaresUsage, may_read_payloads
@@ -101,9 +103,11 @@ class UnitWatch:
         """The units of the fields that the job aggregates."""
         self._column_units = defaultdict[str, set[str]](set)
         """By kind, the units of the columns that the job names."""
-        watched_kinds = list(dict.fromkeys(kind for kind, target in targets if isinstance(target, Watch)))
-        self._keys = KeyWatch(job, watched_kinds, with_trials=self._conversion() == "if-alike")
-        self.watches_keys = bool(watched_kinds)
+        self._name = source.name
+        self._watches = {kind: target for kind, target in targets if isinstance(target, Watch)}
+        self._purpose = self._watch_purpose(source)
+        self._keys = KeyWatch(job, list(self._watches), self._purpose)
+        self.watches_keys = bool(self._watches)
         """Whether a `KeyWatch` is active. Every record must then go through `collector`."""
 
     @property
@@ -170,6 +174,9 @@ class UnitWatch:
         )
         is_query = isinstance(self._job.does, DeclaresUsage)  # it sets `keep` for its own purposes
         uses = self._keys.report()
+        for kind, by_unit in uses.items():
+            if by_unit and self._purpose == "user code":
+                raise units_question(self._name, kind, self._watches[kind].units)
         return UnitReport(
             payloads=self._bounded_readings(),
             tables={kind: tuple(sorted(units)) for kind, units in tables.items()},
@@ -298,6 +305,17 @@ class UnitWatch:
         if self._has_code or any(map(names_a_unit, self._wanted.columns)):
             return "if-alike"
         return "always"
+
+    def _watch_purpose(self, source: JobSource) -> Purpose:
+        if self._conversion() != "if-alike":
+            return "clashes"
+        if not self._has_code:
+            return "units in keys"
+        # No ready-made job converts units itself. But a coordinator of 0.11.0, whose watches name no
+        # units, would leave them unconverted without a trial of the code.
+        if is_ready_made(source) and all(watch.units for watch in self._watches.values()):
+            return "units in keys"
+        return "user code"
 
     def _separation(self) -> Separation:
         operator = self._job.does

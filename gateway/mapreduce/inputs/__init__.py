@@ -5,6 +5,6 @@
 - How does a task get a split of the store? `split_file`.
 - How do stored records become rows again? `stored`.
 - What if a sensor has no value? `markers`.
-- Which units do readings get? `units`, `unit_evidence` and `payload_units`.
+- Which units do readings get? `units` and `payload_units`.
 - Which formats cause a warning? `intervals` and `levels`.
 """

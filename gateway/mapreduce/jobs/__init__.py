@@ -35,6 +35,11 @@ def ready_made(name: str, parameters: dict[str, Plain] | None = None) -> JobSour
     return JobSource(name, f"{name}.py", text, parameters or {})
 
 
+def is_ready_made(source: JobSource) -> bool:
+    """Whether a job has the text of a ready-made one. A user's job may have the same name."""
+    return source.name in names() and source.text == ready_made(source.name).text
+
+
 def needs_files(source: JobSource) -> bool:
     """Whether this is a ready-made job that cannot read the store. A user's job may have the same name."""
     return source.name in OF_TEXT and source.text.startswith(ready_made(source.name).text)

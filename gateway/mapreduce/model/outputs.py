@@ -5,8 +5,6 @@ from __future__ import annotations
 from itertools import islice
 from typing import Any
 
-from xxhash import xxh3_64_intdigest
-
 from gateway.mapreduce.data.records import Record
 from gateway.mapreduce.model.grouping import Grouping
 from gateway.mapreduce.model.operators import Functions, Operator
@@ -32,7 +30,3 @@ def outputs_of(operator: Operator, record: Record) -> Outputs:
         return {place: (key, value) for place, value in enumerate(values) if value is not None}
     except Exception:
         return {}
-
-
-def hash_of(value: object) -> int:
-    return xxh3_64_intdigest(ascii(value).encode())

@@ -109,7 +109,7 @@ def _about_units(report: UnitReport) -> Iterator[Diagnostic]:
         some_lack_unit = "" in report.units_of(kind)
         if len(stated_units) > 1:
             hint = ""
-            if report.has_convertible_payloads(kind):
+            if report.convertible_units(kind):
                 hint = "Unless your code converts them, use --set 'input.unit.*=convert'."
             yield MIXED_UNITS(f"readings of {kind!r} are in {listed} and are not converted", hint)
         elif stated_units and some_lack_unit and report.separates == "nothing":

@@ -36,6 +36,8 @@ MAPPER = (
     'Observations("power").map(lambda r: [(0, r.value)], lambda _, values: {"mean": fmean(list(values))})'
 )
 SQL = "select avg(value) as mean from readings"
+CONVERT = {"input.unit.*": "convert"}
+KEEP = {"input.unit.*": "keep"}
 METERS = [(f"m{n}", *((1000, "W") if n == 0 else (1, "kW"))) for n in range(12)]
 
 
@@ -67,10 +69,17 @@ def stored(readings, **options):
     return scene
 
 
-def result_of(query, path):
+def result_of(query, path, parameters=()):
     if query.startswith("select"):
-        return run_sql(query, [path], TableOptions()).result
-    return run_local(job(query), [path])
+        return run_sql(query, [path], TableOptions(), parameters=dict(parameters)).result
+    return run_local(job(query, parameters), [path])
+
+
+def result_after_question(query, path, parameters):
+    """The result with a rule, of code that stops without one."""
+    with pytest.raises(InputError, match="does not state who converts"):
+        result_of(query, path)
+    return result_of(query, path, parameters)
 
 
 def warns_about_units(query, path, parameters=()):
@@ -84,7 +93,11 @@ def warns_about_units(query, path, parameters=()):
 @pytest.mark.parametrize("write", [table, export])
 @pytest.mark.parametrize("query", [MEAN, MAPPER, SQL], ids=["aggregate", "mapper", "sql"])
 def test_units_in_a_file_are_converted_or_reported(tmp_path, write, query):
-    result = result_of(query, write(tmp_path, [("a", 1000, "W"), ("a", 1, "kW"), ("b", 1, "kW")]))
+    path = write(tmp_path, [("a", 1000, "W"), ("a", 1, "kW"), ("b", 1, "kW")])
+    if (write, query) == (export, MAPPER):
+        result = result_after_question(query, path, CONVERT)
+    else:
+        result = result_of(query, path)
     assert (means(result), result.kind_units) == ([1000], {"power": "W"})
     path = write(tmp_path, [("a", 1000, "W"), ("b", 1, "VA")])
     if query == MEAN:
@@ -108,8 +121,11 @@ def test_devices_that_stay_apart_may_differ_in_unit(tmp_path):
 
 def test_the_coordinator_converts_across_splits():
     scene = stored(METERS)
-    for query in (MEAN, MAPPER):
-        state = scene.finished(scene.submit(job(query)))
+    state = scene.finished(scene.submit(job(MAPPER)))
+    assert (state.state, state.cause) == ("failed", "bad-file")
+    assert 'units="convert"' in state.problem
+    for source in (job(MEAN), job(MAPPER, CONVERT)):
+        state = scene.finished(scene.submit(source))
         assert state.maps > 1
         assert (means(scene.result(state.id)), state.records) == ([1000], 12)
         answer = answers.JobState.of(state)
@@ -203,21 +219,15 @@ def test_units_that_do_not_convert_may_be_kept_apart(tmp_path, write, query, exp
         ("select count(*) as mean from readings where value > 2000", [1]),
     ],
 )
-def test_code_that_treats_units_alike_gets_them_converted(tmp_path, query, expected):
-    for write in (table, export):
-        path = write(tmp_path, [("a", 1000, "W"), ("b", 3, "kW"), ("c", 5, "W")])
-        assert means(result_of(query, path)) == expected
+def test_code_gets_a_table_converted_and_an_export_on_request(tmp_path, query, expected):
+    readings = [("a", 1000, "W"), ("b", 3, "kW"), ("c", 5, "W")]
+    assert means(result_of(query, table(tmp_path, readings))) == expected
+    assert means(result_after_question(query, export(tmp_path, readings), CONVERT)) == expected
 
 
-@pytest.mark.parametrize(
-    "query",
-    [
-        mapper("[(0, r.value * (1000 if r.device == 'm1' else 1))]"),
-        "select avg(value * if(device = 'm1', 1000, 1)) from readings",
-    ],
-)
-def test_a_conversion_that_misses_a_device_warns(tmp_path, query):
-    assert warns_about_units(query, export(tmp_path, METERS[:3]))
+@pytest.mark.parametrize("query", [MAPPER, SQL])
+def test_units_that_are_kept_warn(tmp_path, query):
+    assert warns_about_units(query, export(tmp_path, METERS[:3]), KEEP)
 
 
 @pytest.mark.parametrize("parameters", [{"fill": "linear"}, {"how": "integral"}])
@@ -251,8 +261,10 @@ def test_dask_watches_converts_and_stops(tmp_path):
         local_directory=str(tmp_path),
     ) as cluster:
         on_dask = partial(run_on_dask, scheduler=cluster.scheduler_address, split_bytes=100)
-        for query in (MAPPER, own):
-            assert means(on_dask(job(query), [export(tmp_path, METERS[:2])])) == [1000]
+        for source in (job(MAPPER, CONVERT), job(own, KEEP)):
+            assert means(on_dask(source, [export(tmp_path, METERS[:2])])) == [1000]
+        with pytest.raises(InputError, match="does not state who converts"):
+            on_dask(job(MAPPER), [export(tmp_path, METERS[:2])])
         with pytest.raises(InputError, match="is in VA and in W"):
             on_dask(job(MEAN), [export(tmp_path, [("a", 1000, "W"), ("b", 1, "VA")])])
 
@@ -261,7 +273,8 @@ def test_a_conversion_in_a_module_is_applied_once(tmp_path, monkeypatch):
     (tmp_path / "meters.py").write_text("watts = lambda r: r.value * (1000 if r.device == 'b' else 1)\n")
     monkeypatch.syspath_prepend(tmp_path)
     path = export(tmp_path, [("a", 1000, "W"), ("b", 1, "kW")])
-    assert means(result_of(mapper("[(0, watts(r))]") + "\nfrom meters import watts", path)) == [1000]
+    query = mapper("[(0, watts(r))]") + "\nfrom meters import watts"
+    assert means(result_after_question(query, path, KEEP)) == [1000]
 
 
 def test_a_unit_may_change_between_windows_that_stay_apart(tmp_path):
@@ -271,43 +284,9 @@ def test_a_unit_may_change_between_windows_that_stay_apart(tmp_path):
         run_local(ready_made("hourly", parameters | {"fill": "linear"}), [path])
 
 
-@pytest.mark.parametrize(
-    ("query", "expected"),
-    [
-        (mapper("[(r.device, r.value)] if 19 < r.value < 21 else []"), [20]),
-        (mapper("[(0, r.value * (r.sequence + 1))]"), [(5 + 2 * 5 + 3 * 20 + 4 * 10) / 4]),
-        (f"{SQL} where value between 19 and 21 group by device", [20]),
-        (
-            mapper("[(0, c) for c in [(r.value - 32) / 1.8 if r.device == 'b' else r.value] if 19 < c < 21]"),
-            [20],
-        ),
-    ],
-)
-def test_a_narrow_filter_or_a_weight_does_not_hide_the_units(tmp_path, query, expected):
-    path = export(tmp_path, [("a", 5, "°C"), ("a", 5, "°C"), ("b", 68, "°F"), ("b", 50, "°F")])
-    assert means(result_of(query, path)) == pytest.approx(expected)
-
-
-ROOM = "{'a': 'barn', 'b': 'barn'}[r.device]"
-PRICE = f"[2, 3, 5, 7][int(r.t_event) - {MAY_S}]"
-TWO_METERS = [("a", 1100, "W"), ("a", 1120, "W"), ("b", 1.14, "kW"), ("b", 2, "kW")]
-
-
-@pytest.mark.parametrize(
-    ("pairs", "expected"),
-    [
-        (f"[(0, r.value * {PRICE})]", 6315),
-        (f"[({ROOM}, r.value * {PRICE})]", 6315),
-        (f"[({ROOM}, r.value)] if 1050 < r.value < 1150 else []", 1120),
-        (f"[(0, r.value * {PRICE})] if 1050 < r.value < 1150 else []", 11260 / 3),
-    ],
-)
-def test_weighted_values_warn_unless_a_unit_is_chosen(tmp_path, pairs, expected):
-    path = export(tmp_path, TWO_METERS)
-    assert warns_about_units(mapper(pairs), path)
-    assert means(run_local(job(mapper(pairs), {"input.unit.power": "W"}), [path])) == [expected]
-    converting = pairs.replace("r.value", "(r.value * {'a': 1, 'b': 1000}[r.device])")
-    assert means(run_local(job(mapper(converting)), [path])) == [expected]
+def test_code_needs_no_rule_if_a_unit_is_chosen(tmp_path):
+    path = export(tmp_path, METERS[:2])
+    assert means(result_after_question(MAPPER, path, {"input.unit.power": "kW"})) == [1]
 
 
 def test_a_named_column_has_the_unit_of_its_heading(tmp_path):
@@ -322,10 +301,9 @@ def test_a_named_column_has_the_unit_of_its_heading(tmp_path):
 def test_a_job_object_can_keep_its_own_conversion(tmp_path):
     path, factors = export(tmp_path, [("a", 1000, "W"), ("b", 1, "kW")]), {"a": 1, "b": 1000}
     total = birdhouse.Observations().map(lambda r: [(0, r.value * factors[r.device])], lambda _, v: sum(v))
-    assert birdhouse.query(total, path).rows[0]["value"] == 2000
-    factors["b"] = 1
-    assert birdhouse.query(total, path).rows[0]["value"] == 2000
-    assert birdhouse.query(total, path, parameters={"input.unit.*": "keep"}).rows[0]["value"] == 1001
+    with pytest.raises(InputError, match="does not state who converts"):
+        birdhouse.query(total, path)
+    assert birdhouse.query(total, path, parameters=KEEP).rows[0]["value"] == 2000
 
 
 def test_an_aggregate_may_not_mix_the_units_of_different_splits():
@@ -352,7 +330,7 @@ CALIBRATED = "r.value * {'m0': 1, 'm1': 1.01}[r.device]"
         "select avg(value * if(device = 'm1', 1.01, 1)) as mean from readings",
     ],
 )
-def test_a_calibration_warns_with_a_flag_that_works(tmp_path, query):
+def test_a_calibration_stops_with_a_flag_that_works(tmp_path, query):
     command = ["sql", query]
     if not query.startswith("select"):
         (tmp_path / "j.py").write_text(job(query).text)
@@ -390,56 +368,7 @@ def test_a_rule_that_cannot_be_followed_is_refused(tmp_path, rule, problem):
             run_sql(SQL, [path], TableOptions(), parameters=parameters)
 
 
-@pytest.mark.parametrize(
-    ("formula", "expected"),
-    [
-        ("A / (B * 1000)", 0.25),
-        ("A / B / 10", 25),
-        ("A / 1000 - B", -1.5),
-        ("A + B * 1000", 2500),
-    ],
-)
-def test_a_formula_of_two_devices_may_convert_units_itself(tmp_path, formula, expected):
-    path = export(tmp_path, [("a", 500, "W"), ("b", 2, "kW")])
-    operands = "max(value) filter (device = 'a') A, max(value) filter (device = 'b') B"
-    for query in (
-        mapper("[(0, (r.device.upper(), r.value))]", f"(lambda A, B: {formula})(**dict(values))"),
-        f"select {formula} as mean from (select {operands} from readings)",
-    ):
-        assert means(result_of(query, path)) == [expected]
-
-
-@pytest.mark.parametrize(
-    "query",
-    [
-        mapper("[(0, r.value * {'m0': 0.98, 'm1': 1030}[r.device])]"),
-        "select avg(value * if(device = 'm1', 1030, 0.98)) as mean from readings",
-    ],
-)
-def test_a_factor_may_both_convert_and_calibrate(tmp_path, query):
-    assert means(result_of(query, export(tmp_path, METERS[:2]))) == [1005]
-
-
 def test_keep_as_a_parameter_converts_a_table_only_for_jobs_as_released(tmp_path):
     path, parameters = table(tmp_path, METERS[:2]), {"input.unit.*": "keep"}
     assert means(run_local(job(MAPPER, parameters), [path])) == [1000]
     assert means(run_sql(SQL, [path], TableOptions(), parameters=parameters).result) == [500.5]
-
-
-@pytest.mark.parametrize(
-    ("formula", "expected"),
-    [
-        ("B * 1000 - A - C", 1200),
-        ("100 * (A + C) / (B * 1000)", 40),
-        ("A * B * 1000", 1e6),
-    ],
-)
-def test_a_formula_of_three_devices_may_convert_units_itself(tmp_path, formula, expected):
-    readings = [("A", 500, "W"), ("B", 2, "kW"), ("C", 300, "W")]
-    scene, path = stored(readings), export(tmp_path, readings)
-    code = mapper("[(0, (r.device, r.value))]", f"(lambda A, B, C: {formula})(**dict(values))")
-    operands = ", ".join(f"max(value) filter (device = '{name}') {name}" for name in "ABC")
-    query = f"select {formula} as mean from (select {operands} from readings)"
-    state = scene.finished(scene.submit(job(code)))
-    for result in (scene.result(state.id), result_of(code, path), result_of(query, path)):
-        assert means(result) == [expected]

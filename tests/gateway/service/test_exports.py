@@ -70,7 +70,9 @@ def test_csv_of_a_packed_import_agrees_with_sql(service, tmp_path):
     rows = values_and_units(service, "shed/power") + values_and_units(service, "shed/temperature")
     assert rows == [[f"{n}.5", "kW"] for n in range(200)] + [["-9.5", "°C"]] * 200
     query = "select value, unit from readings where device = 'shed' order by kind, t_event"
-    assert rows == list(csv.reader(run(service, "job", "sql", query, "--format=csv").splitlines()))[1:]
+    # The service has temperatures in °F too, from another device.
+    answer = run(service, "job", "sql", query, "--format=csv", "--set", "input.unit.*=convert")
+    assert rows == list(csv.reader(answer.splitlines()))[1:]
 
 
 def test_sql_has_a_unit_even_if_no_reading_has_that_field(service, tmp_path):

@@ -242,13 +242,26 @@ def test_a_filter_by_a_heading_leaves_out_other_tables(store, test):
     ) == [("Site_1", 2)]
 
 
-@pytest.mark.parametrize(("other", "factor"), [("VA", 1000), ("kW", 1), ("kW", 1000)])
-def test_a_rebuilt_column_is_converted_unless_the_mapper_does_it(store, other, factor):
+@pytest.mark.parametrize(
+    ("other", "factor", "rule"), [("VA", 1000, ""), ("kW", 1, "convert"), ("kW", 1000, "keep")]
+)
+def test_a_rebuilt_column_of_two_imports_follows_the_rule_for_units(store, other, factor, rule):
     for unit in ("W", other):
         store.add(written(f"time,device,Volts,Power ({unit}),note\n1700000000,{unit},5,5,wet\n"))
     pairs = f"[(r.fields['note'], r.fields['Power'] * (1 if r.device == 'W' else {factor}))]"
-    source = job_of(f"Observations().map(lambda r: {pairs}, lambda _, values: dict(p=sum(values)))")
-    assert store.job(source) == [("wet", 5005)]
+    functions = f"map(lambda r: {pairs}, lambda _, values: dict(p=sum(values)))"
+    assert store.job(job_of(f"Observations(units={rule!r}).{functions}")) == [("wet", 5005)]
+    if rule:
+        with pytest.raises(BadFile, match="does not state who converts"):
+            store.job(job_of(f"Observations().{functions}"))
+
+
+def test_a_job_over_a_table_needs_no_rule_for_the_units_of_other_tables(store):
+    for unit in ("W", "kW"):
+        store.add(written(f"time,device,Power ({unit})\n1700000000,{unit},5\n"))
+    store.add(written("time,device,rain,wind\n1700000000,roof,2,30\n"))
+    windy = "Observations(records='rows').where(lambda r: r.fields['wind'] > 20)"
+    assert store.job(job_of(f"{windy}.key('device').aggregate(x=('rain', Sum()))")) == [("roof", 2)]
 
 
 def test_a_job_that_needs_the_text_of_the_times_is_refused(store):
