@@ -245,7 +245,8 @@ def about_duplicates(count: int) -> Diagnostic:
 
 def _series(key: tuple[str, str], times_s: Floats, values: Floats) -> Series:
     """Describe a series that has at least one number."""
-    steps_s = np.diff(np.unique(times_s))
+    steps_s = np.diff(np.sort(times_s))
+    steps_s = steps_s[steps_s > 0]  # `np.unique` would import `numpy.ma`
     step_s = 0.0
     if len(steps_s):
         lower_median_at = (len(steps_s) - 1) // 2
