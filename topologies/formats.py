@@ -10,8 +10,8 @@ from math import floor, inf, isclose, isinf
 
 import msgspec
 
-from gateway.tables.formulas import escape_formula
 from underlay.power.energy import YEAR_S
+from underlay.support.formulas import escape_formula
 from underlay.wording import counted, links_and_channels
 
 SUSTAINED_S = 100 * YEAR_S

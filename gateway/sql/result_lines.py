@@ -12,7 +12,7 @@ import msgspec
 
 from gateway.mapreduce.output.parquet import literal
 from gateway.sql.result_times import TIME_TYPES
-from gateway.tables.formulas import FORMULA
+from underlay.support.formulas import FORMULA
 
 _FORMULA = "^(?:" + FORMULA.pattern.replace(r"\s", r"[\t-\r\x1c-\x1f\x85\pZ]") + ")"
 """DuckDB's class of blanks has only five characters, so Python's is spelled out."""

@@ -21,6 +21,5 @@ Other questions:
 - How does a sensor read states, or a file without times? `replaying`.
 - Which lines does a job skip because they repeat others? `copies`.
 - How is a problem of many files reported once? `causes`. The diagnostics are declared in `rules`.
-- Which text in a CSV file would a spreadsheet run? `formulas`.
 - How does DuckDB work under fork and a memory limit? `database`.
 """

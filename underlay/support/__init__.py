@@ -3,6 +3,7 @@
 - A map of bounded size: `bounded`
 - Writing a file atomically, and decoding a text file: `files`, `text`
 - File names for names that a user chose: `file_names`
+- Text in a CSV file that a spreadsheet would run: `formulas`
 - Periods of time, and running totals over time: `intervals`, `accumulators`
 - Fewer pauses of Python's garbage collector: `garbage_collection`
 - Worker processes and Dask: `pool`, `dask_cluster`, `dask_release`

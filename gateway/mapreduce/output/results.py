@@ -24,8 +24,8 @@ from gateway.mapreduce.inputs.units import UnitReport
 from gateway.mapreduce.model.job import Job
 from gateway.mapreduce.model.operators import unpack_value
 from gateway.mapreduce.output.parts import Part, in_key_order, pairs_in, pieces_in
-from gateway.tables.formulas import escape_formula
 from gateway.times import zone_of
+from underlay.support.formulas import escape_formula
 
 BATCH_ROWS = 4096
 BATCH_BYTES = 4 << 20
