@@ -5,7 +5,7 @@ Start with `api.job_runs`, which follows a job from its file to its result:
 - `model` defines jobs, over the records and keys of `data`. `aggregates` has their statistics.
 - `loading` reads a job's file, such as one of the ready-made `jobs`.
 - `inputs` selects files or stored readings, and divides them into splits.
-- `duplicates` marks the rows that an input has twice.
+- `planning` prepares the input, and has `duplicates` mark the rows that it has twice.
 - `executors` run the tasks on this machine, on Dask, or on a deployment's `engine`.
 - `compute` runs a single task, with `columnar` as its fast path.
 - `output` formats the result, and turns the tasks' `facts` into warnings.

@@ -22,7 +22,7 @@ from gateway.mapreduce.compute.examination import examine
 from gateway.mapreduce.compute.findings import Findings
 from gateway.mapreduce.data.bad_rows_limit import BAD_ROWS_PARAMETER, BadRowsLimit
 from gateway.mapreduce.data.errors import JobFailed
-from gateway.mapreduce.duplicates.planning import (
+from gateway.mapreduce.duplicates.marking import (
     check_namesakes,
     has_only_readings,
     mark_copies,

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from rich.cells import cell_len, set_cell_size
 
 from gateway.mapreduce.compute.files import records_of_file
-from gateway.mapreduce.duplicates.planning import mark_copies, mark_repeats
+from gateway.mapreduce.duplicates.marking import mark_copies, mark_repeats
 from gateway.mapreduce.inputs.splits import ExpectedInput, FileSplit, Selection, plan_inputs
 from gateway.mapreduce.output.copies import dropped_copies
 from gateway.tables.causes import once_per_cause

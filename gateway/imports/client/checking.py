@@ -31,7 +31,7 @@ from gateway.imports.client.uncatalogued import continued_layouts, with_stored_l
 from gateway.imports.client.unit_clashes import check_losses
 from gateway.mapreduce.aggregates import Count
 from gateway.mapreduce.compute.examination import examine
-from gateway.mapreduce.duplicates.planning import check_devices
+from gateway.mapreduce.duplicates.marking import check_devices
 from gateway.mapreduce.inputs.splits import BadFile, FileSplit, InputPlan, as_bad_file, plan_inputs
 from gateway.mapreduce.loading.job_input import expected_input
 from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, Job, JobSource, Plain, with_table

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from gateway.mapreduce.duplicates.planning import mark_copies, mark_repeats
+from gateway.mapreduce.duplicates.marking import mark_copies, mark_repeats
 from gateway.mapreduce.inputs.splits import AmbiguousFile, BadFile, FileSplit, InputPlan
 from gateway.tables.ambiguity import Choice
 from gateway.tables.columns.headings import by_spelling

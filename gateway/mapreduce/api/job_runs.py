@@ -19,7 +19,6 @@ from gateway.mapreduce.api.job_probes import check_stored_fields
 from gateway.mapreduce.compute.examination import examine
 from gateway.mapreduce.compute.interval_files import with_file_intervals
 from gateway.mapreduce.data.errors import OBJECT_FILE, JobFailed
-from gateway.mapreduce.duplicates.planning import plan_again, plan_job
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.inputs.day_zone import day_zone, moves_windows
 from gateway.mapreduce.inputs.splits import InputPlan, Inputs, plan_inputs
@@ -41,6 +40,7 @@ from gateway.mapreduce.model.job import (
 from gateway.mapreduce.output.diagnosis import diagnose, empty_fields, explaining_no_output, layouts_as_read
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.unknown_names import Series
+from gateway.mapreduce.planning import plan_again, plan_job
 from gateway.tables.job_names import kind_instead_of_default
 from gateway.tables.options import TableOptions
 from gateway.tables.parsing import times

@@ -1,4 +1,4 @@
-"""Finds the downloads that an input has twice, so that their rows count once. Start at `planning`.
+"""Finds the downloads that an input has twice, so that their rows count once. Start at `marking`.
 
 A *download* is a file, or a piece of a file between two steps back of its times.
 

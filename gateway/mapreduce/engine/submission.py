@@ -12,13 +12,13 @@ import msgspec
 
 from gateway.mapreduce.compute.isolation import drop_privileges
 from gateway.mapreduce.data.errors import JobFailed
-from gateway.mapreduce.duplicates.planning import plan_job, plan_repeats
 from gateway.mapreduce.engine.job_state import JobLog
 from gateway.mapreduce.engine.messages import Submit
 from gateway.mapreduce.inputs.key_ranges import KeyRanges
 from gateway.mapreduce.inputs.splits import BadFile, FileGroup, FileSplit, plan_inputs, split_files
 from gateway.mapreduce.loading.job_input import expected_input
 from gateway.mapreduce.loading.job_loading import load
+from gateway.mapreduce.planning import plan_job, plan_repeats
 from gateway.tables.opening.locations import input_path
 from gateway.tables.opening.s3 import S3Path
 from underlay.kernel.users import NOBODY, User, is_mapped

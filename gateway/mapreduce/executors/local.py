@@ -20,7 +20,6 @@ from gateway.mapreduce.compute.tasks import (
     map_with_retries,
     reduce_task,
 )
-from gateway.mapreduce.duplicates.planning import plan_again, plan_job
 from gateway.mapreduce.executors.limited import run_limited, run_maps
 from gateway.mapreduce.inputs.splits import SPLIT_BYTES, InputPlan, Inputs
 from gateway.mapreduce.inputs.units import Targets
@@ -28,6 +27,7 @@ from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.model.job import JobSource
 from gateway.mapreduce.output.parts import PIECE_BYTES, keep_parts
 from gateway.mapreduce.output.results import Result
+from gateway.mapreduce.planning import plan_again, plan_job
 from underlay.kernel.system import cores
 from underlay.kernel.temporary import temporary_folder
 

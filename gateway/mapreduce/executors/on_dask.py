@@ -28,7 +28,6 @@ from gateway.mapreduce.compute.tasks import (
 from gateway.mapreduce.data.errors import JobFailed
 from gateway.mapreduce.duplicates.identity import Compared
 from gateway.mapreduce.duplicates.passes import Task, tasks_within
-from gateway.mapreduce.duplicates.planning import plan_again, plan_job
 from gateway.mapreduce.executors.dask_findings import findings_on_dask
 from gateway.mapreduce.executors.dask_reduce import MapResult, reduce_on_dask
 from gateway.mapreduce.executors.dask_workspace import DaskWorkspace, in_child, prefetch
@@ -46,6 +45,7 @@ from gateway.mapreduce.loading.job_input import expected_input
 from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.model.job import JobSource
 from gateway.mapreduce.output.results import Result
+from gateway.mapreduce.planning import plan_again, plan_job
 from gateway.tables.opening.locations import input_path
 from gateway.tables.opening.per_file import reading_with
 from gateway.tables.opening.s3 import S3Path, fetching_once

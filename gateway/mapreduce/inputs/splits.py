@@ -318,7 +318,7 @@ class InputPlan(msgspec.Struct, frozen=True):
     It is set if the user gave a device pattern, or if no number in the result depends on that check.
     """
     is_compared: bool = False
-    """Whether `duplicates.planning` has marked the copies."""
+    """Whether `duplicates.marking` has marked the copies."""
     has_overlap: bool = False
     """Whether that search has found a series that several files have in one period."""
     has_marked_repeats: bool = False

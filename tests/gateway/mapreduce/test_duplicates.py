@@ -16,7 +16,7 @@ from gateway.mapreduce import JobSource
 from gateway.mapreduce.compute import input_size
 from gateway.mapreduce.compute.files import records_of_file
 from gateway.mapreduce.duplicates import comparison, passes
-from gateway.mapreduce.duplicates.planning import mark_copies
+from gateway.mapreduce.duplicates.marking import mark_copies
 from gateway.mapreduce.engine import submission
 from gateway.mapreduce.engine.messages import Submit
 from gateway.mapreduce.executors.local import run_local

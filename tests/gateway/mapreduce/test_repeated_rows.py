@@ -6,7 +6,7 @@ from gateway.imports.client import usual_rows
 from gateway.imports.client.checking import InputFiles
 from gateway.mapreduce.api.job_runs import source_of
 from gateway.mapreduce.compute import findings, input_size
-from gateway.mapreduce.duplicates import planning
+from gateway.mapreduce.duplicates import marking
 from gateway.mapreduce.executors.local import run_local
 from gateway.sql import job_sql
 from gateway.tables.ambiguity import Ambiguous
@@ -129,7 +129,7 @@ def test_keep_counts_every_row():
 
 
 def test_clean_files_are_read_only_once(monkeypatch):
-    monkeypatch.delattr(planning, "within_files")
+    monkeypatch.delattr(marking, "within_files")
     paths = write({"a.csv": table("rain", "13,3", "12,4", "11,2", "10,1")})
     assert job("resample", SUM, paths) == sql("select sum(rain) from source", paths) == 10
     assert job("count", {}, paths) == sql("select count(*) from readings", paths) == 4

@@ -11,10 +11,10 @@ from bench.mapreduce_commands import CASES, write_file
 from gateway.mapreduce import JobSource
 from gateway.mapreduce.compute import input_size, map_attempt, tasks
 from gateway.mapreduce.compute.scratch import DiskScratch
-from gateway.mapreduce.duplicates.planning import plan_job
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.model.job import TABLE_PARAMETER
+from gateway.mapreduce.planning import plan_job
 
 ROWS = 600
 TIMES_S = range(1_700_000_000, 1_700_030_000, 300)
