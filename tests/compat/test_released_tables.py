@@ -169,16 +169,17 @@ def test_a_default_kind_that_the_store_lacks_gives_no_rows(service):
 
 
 @pytest.mark.slow
-def test_whatever_reads_the_unit_gets_stored_values_unconverted(service):
+def test_code_that_reads_the_unit_gets_stored_values_unconverted_with_keep(service):
     store(service, "meter", "power", [{"value": 500, "unit": "W"}, {"value": 2, "unit": "kW"}])
     assert [row["mean"] for row in stored_rows(service, "hourly", kind="power", by="unit")] == [500, 2]
     mapper = "lambda r: [(r.fields['unit'], r.value * {'W': 1, 'kW': 1000}[r.fields['unit']])]"
     Path("own.py").write_text(
         f"from birdhouse import *\njob = Observations('power').map({mapper}, lambda _, values: sum(values))"
     )
-    assert stored_rows(service, "own.py") == [500, 2000]
+    keep = {"input.unit.*": "keep"}
+    assert stored_rows(service, "own.py", **keep) == [500, 2000]
     sql = "select value from readings where (fields->>'$.unit') = 'kW'"
-    outcome = run_sql(sql, [], TableOptions(), at=client_of(service.folder, Role.ADMIN))
+    outcome = run_sql(sql, [], TableOptions(), at=client_of(service.folder, Role.ADMIN), parameters=keep)
     assert [row for _, row in outcome.result.rows()] == [{"value": 2}]
 
 
