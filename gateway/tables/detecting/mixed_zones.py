@@ -46,13 +46,13 @@ class ZoneSearch:
         self._applies = may_have_zones and not has_stated_zone
         self._layout = layout
         self._raw_forms: _Forms | None = None
-        self._offsets: set[bytes] = set()
+        self._endings: set[bytes] = set()
         """The results of `_common_offset` so far."""
 
     def add(self, chunk: bytes) -> None:
         """Examine the next lines."""
-        if self._layout.time and not self._layout.timezone and (not self._offsets or self._has_one_offset()):
-            self._offsets.add(_common_offset(chunk, self._layout))
+        if self._layout.time and not self._layout.timezone and (not self._endings or self._has_one_offset()):
+            self._endings.add(_common_offset(chunk, self._layout))
         if not self._applies:
             return
         forms = self._raw_forms = self._raw_forms or _Forms(self._layout)
@@ -60,7 +60,7 @@ class ZoneSearch:
             forms.add_lines(chunk)
 
     def _has_one_offset(self) -> bool:
-        return len(self._offsets) == 1 and b"" not in self._offsets
+        return len(self._endings) == 1 and b"" not in self._endings
 
     def finish(self, path: Path, layout: Layout) -> Layout:
         """Note the result in the file's layout. Raises InputError."""
