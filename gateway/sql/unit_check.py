@@ -29,7 +29,7 @@ _MARKED_COLUMN = "value_in_mixed_units"
 
 def may_convert(usage: QueryUsage) -> bool:
     """Whether a query could allow for the units itself."""
-    names_unit = any(map(names_a_unit, re.findall(r"\w+", usage.query)))
+    names_unit = any(map(names_a_unit, re.findall(r"[^\W\d]\w*", usage.query)))
     return names_unit or usage.may_test_or_scale("value")
 
 
