@@ -28,7 +28,7 @@ from gateway.mapreduce.api.job_runs import run, source_of
 from gateway.mapreduce.executors import local
 from gateway.mapreduce.executors.limited import check_outcome
 from gateway.observations.formats.decoder import Decoder
-from gateway.observations.formats.malformed import Malformed
+from gateway.observations.formats.documents import Malformed
 from gateway.observations.formats.source import ESPHOME, READY_MADE, Source
 from gateway.observations.readings import decode_reading
 from underlay.diagnostics import collecting

@@ -142,7 +142,7 @@ def test_a_corrected_download_within_one_file_is_a_question():
         lambda parameters: sql("select sum(rain) from source", paths, parameters),
         lambda parameters: sql("select sum(value) from readings", paths, parameters),
     ):
-        with pytest.raises(Ambiguous, match=r"line 5 equals a.csv line 3, .* line 4 differ") as caught:
+        with pytest.raises(Ambiguous, match=r"line 5 equals a.csv line 3, .* line 4 has no equal") as caught:
             total({})
         assert [total(choice.parameters) for choice in caught.value.choices] == [11, 13]
     with pytest.raises(InputError, match="keep_conflicts=True"):
