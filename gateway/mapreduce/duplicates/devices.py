@@ -6,9 +6,10 @@ Files without a device column count as one device each. Suppose that `may.csv` e
 Such files usually have exactly the same rows throughout the period that they share. So do two rain gauges in
 a dry week, and a file whose values never change is therefore not compared.
 
-A later export may also have corrected some rows. Equal rows are then no evidence, because neighbouring
-loggers have many. So the evidence is a *step*: two successive rows of one kind with different values. Files
-agree in part if one has most of the other's earliest steps within its period.
+A later export may also have corrected some rows. Equal rows alone are then no evidence, because neighbouring
+loggers have many. So the evidence is a *step*: two successive rows of one kind with different values. A file
+*contradicts* a step that lies within its period unless it has both rows. Two files agree in part if one has a
+row of the other's earliest steps, and contradicts few of them.
 """
 
 from __future__ import annotations
@@ -29,8 +30,8 @@ from gateway.tables.checking.profile import Hashes
 _ROW = np.dtype([("time_s", "f8"), ("kind", "u8"), ("content", "u8"), ("hash", "u8")])
 _STEPS_MAX = 64
 """Only a table's earliest steps are looked up, so that the work does not grow with each pair of tables."""
-_SHARE_MIN = 0.75
-"""The share of these steps that leads to a question. Thermometers in whole degrees may share over half."""
+_CONTRADICTED_SHARE_MAX = 0.25
+"""Neighbouring thermometers in whole degrees may contradict less than half of each other's steps."""
 
 
 class _Outline(NamedTuple):
@@ -69,24 +70,29 @@ def same_logger(tables: Sequence[Compared], workspace: Workspace) -> tuple[Compa
 
 
 class _Steps:
-    """The `_Outline.steps` of all tables, with an index of their second rows."""
+    """The `_Outline.steps` of all tables, with an index of their rows."""
 
     def __init__(self, by_table: NDArray[Any]) -> None:
-        self._by_table = by_table
-        self._order = np.argsort(by_table["hash"][..., 1], axis=None)
-        self._sorted = by_table["hash"][..., 1].ravel()[self._order]
+        self._times_s = by_table["time_s"].copy()
+        self._order = np.argsort(by_table["hash"], axis=None)
+        self._sorted = by_table["hash"].ravel()[self._order]
 
-    def mostly_in(self, rows: NDArray[Any]) -> Integers:
-        """The tables whose steps are mostly among `rows`, as far as they lie within the period of `rows`."""
+    def agreeing_with(self, rows: NDArray[Any]) -> Integers:
+        """The tables that `rows` agree with, at least in part."""
         hashes = np.unique(rows["hash"])
         starts, ends = np.searchsorted(self._sorted, hashes), np.searchsorted(self._sorted, hashes, "right")
         hits = [self._order[starts[at] : ends[at]] for at in np.flatnonzero(starts < ends)]
-        owners, places = np.divmod(np.concatenate([self._order[:0], *hits]), _STEPS_MAX)
-        has_first_row = np.isin(self._by_table["hash"][owners, places, 0], hashes)
-        owners, found = np.unique(owners[has_first_row], return_counts=True)
-        times_s = self._by_table["time_s"][owners]
-        is_within = (times_s[..., 0] >= rows["time_s"].min()) & (times_s[..., 1] <= rows["time_s"].max())
-        agreeing: Integers = owners[found >= _SHARE_MIN * is_within.sum(axis=1)]
+        is_shared = np.zeros(self._times_s.shape, bool)
+        is_shared.put(np.concatenate([self._order[:0], *hits]), True)
+        owners = np.flatnonzero(is_shared.any(axis=(1, 2)))
+        shared = (is_shared[owners, :, 0] & is_shared[owners, :, 1]).sum(axis=1)
+        # Steps after the end of `rows` count too, because an overlap is often short.
+        is_counted = self._times_s[owners, :, 0] >= rows["time_s"].min()
+        is_within = is_counted & (self._times_s[owners, :, 1] <= rows["time_s"].max())
+        contradicted = is_within.sum(axis=1) - shared
+        is_few = (contradicted <= _CONTRADICTED_SHARE_MAX * is_counted.sum(axis=1)) & is_counted.any(axis=1)
+        # One corrected row contradicts two steps, however short the file is.
+        agreeing: Integers = owners[is_few | ((contradicted <= 2) & (shared > 0))]
         return agreeing
 
 
@@ -124,4 +130,4 @@ def _look_up(periods_s: Doubles, steps: _Steps, data: bytes) -> tuple[Hashes, In
     sums = np.append(np.uint64(0), np.cumsum(rows["hash"]))
     starts = np.searchsorted(rows["time_s"], periods_s[:, 0])
     ends = np.searchsorted(rows["time_s"], periods_s[:, 1], "right")
-    return sums[ends] - sums[starts], steps.mostly_in(rows)
+    return sums[ends] - sums[starts], steps.agreeing_with(rows)

@@ -239,6 +239,21 @@ def test_files_without_devices_that_agree_in_part_are_a_question(seed, form, tmp
         planned([tmp_path])
 
 
+@pytest.mark.parametrize(
+    ("first_day", "last_day", "corrected_day"),
+    [(16, 28, 18), (18, 28, 19), (19, 28, 20), (19, 28, 19), (16, 20, 18)],
+    ids=["five days", "three days", "an unfinished last day", "two days", "only the last days again"],
+)
+def test_a_short_overlap_with_a_corrected_row_is_a_question(first_day, last_day, corrected_day, tmp_path):
+    may = {day: day for day in range(1, 21)}
+    june = {day: day for day in range(first_day, last_day + 1)} | {corrected_day: 0.5}
+    for name, rain in {"may.csv": may, "june.csv": june}.items():
+        rows = [f"2025-05-{day:02},{mm}\n" for day, mm in rain.items()]
+        (tmp_path / name).write_text("".join(["time,rain\n", *rows]))
+    with pytest.raises(Ambiguous, match=r"june\.csv and .*may\.csv overlap"):
+        planned([tmp_path])
+
+
 @pytest.mark.parametrize("form", ["one column", "wide", "long"])
 @pytest.mark.sweep(5)
 def test_parallel_loggers_with_many_equal_rows_all_count(seed, form, tmp_path):
