@@ -327,7 +327,13 @@ class Gateway(Node):
                 ).run(ctx)
             case CatalogueRequest():
                 answer_catalogue_request(
-                    ctx, self._client, self._recovery, sender, message, pack=self._config.pack
+                    ctx,
+                    self._client,
+                    self._recovery,
+                    sender,
+                    message,
+                    recorder=self._sweeper.recorder,
+                    pack=self._config.pack,
                 )
             case TokenRequest() if self._tokens:
                 self._tokens.on_request(ctx, sender, message)

@@ -129,7 +129,7 @@ class Gateways:
             if progress is None or (isinstance(progress, undo.UndoProgress) and progress.state != "undone"):
                 self.undo(import_id)
 
-        run_script(self, self.tier, undo.undo_some(import_id), done)
+        run_script(self, self.tier, undo.undo_some(import_id, store=None), done)
         return self
 
     def sweep(self, keep_bytes=10**9):

@@ -106,7 +106,7 @@ def test_blocks_give_the_entries_counts_and_sizes_of_loose_rows(seed, monkeypatc
             gateways.live(live).run().import_("", request, measure=True).run()
             gateways.import_(str(number), request).run()
             if number % 3 == 2:
-                gateways.answers.append(gateways.tier.result(undo_some(str(number - 2))))
+                gateways.answers.append(gateways.tier.result(undo_some(str(number - 2), store=None)))
         assert packed.entries() == loose.entries()
     assert packed.answers == loose.answers
 
@@ -117,7 +117,7 @@ def test_importing_a_block_twice_and_undoing_it_handles_no_row_and_writes_no_cla
     gateways = Gateways(packs=True).import_("1", request).run().import_("2", request).run()
     assert [answer.body for answer in gateways.answers] == [ImportCounts(2000, 0), ImportCounts(0, 2000)]
     assert gateways.size_bytes(b"*{a}*") < 500
-    assert [gateways.tier.result(undo_some(import_id)).removed for import_id in "12"] == [0, 2000]
+    assert [gateways.tier.result(undo_some(import_id, store=None)).removed for import_id in "12"] == [0, 2000]
     assert not gateways.tier.items(b"*{a}*")
 
 
@@ -145,7 +145,7 @@ def test_a_damaged_block_fails_imports_and_undos_but_not_live_readings():
     gateways.import_("2", as_blocks(*SERIES), resume=False).run()
     assert key.decode() in gateways.answers[-1].problem
     with pytest.raises(DamagedBlock):
-        gateways.tier.result(undo_some("1"))
+        gateways.tier.result(undo_some("1", store=None))
     gateways.live(reading(99), FIRST).run().tier.do(b"DEL", key)
     gateways.undo("1").run().assert_holds(reading(99), FIRST)
 

@@ -74,11 +74,4 @@ def run_undo(client: ApiClient, import_id: str, on_removed: Callable[[int], None
         removed += progress.removed
         on_removed(removed)
         if progress.state == "undone":
-            break
-    from gateway.imports.client.dated_gaps import update_gaps  # noqa: PLC0415 (it loads NumPy)
-
-    try:
-        update_gaps(client, import_id)
-    except ImportFailed as error:
-        raise ImportFailed(f"{error.__cause__ or error}; repeat the undo to finish it") from error
-    return removed
+            return removed

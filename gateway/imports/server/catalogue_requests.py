@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+
 from msgspec.structs import replace
 
+from edge.observation import Observation
 from gateway.devices.recovery import Recovery
 from gateway.imports.server.undo import UndoProgress, undo_some
 from gateway.imports.server.undo_safety import Begun, begin_with_permit
@@ -11,6 +14,8 @@ from gateway.imports.server.writer import TRY_S
 from gateway.messages import Answer
 from gateway.storage.import_records import catalogue
 from gateway.storage.import_records.catalogue import CatalogueRequest
+from gateway.storage.import_records.readings import Import, Imported, ImportUndone
+from gateway.storage.retention.recording import Recorder
 from gateway.storage.script import CommandFailed, Script, run_script
 from gateway.storage.series import DamagedBlock
 from kv.client import Client
@@ -24,6 +29,7 @@ def answer_catalogue_request(
     sender: Address,
     request: CatalogueRequest,
     *,
+    recorder: Recorder,
     pack: bool,
 ) -> None:
     """Run the request's script, which sends its commands from this gateway to the store, and reply.
@@ -40,6 +46,14 @@ def answer_catalogue_request(
         else:
             ctx.send(sender, answer)
 
+    def store_gap(import_id: str, record: Observation) -> Script[None]:
+        from gateway.imports.server.storing import ImportScripts  # noqa: PLC0415 (it loads NumPy)
+
+        write = Import(request.token, (Imported(record),), import_id=import_id)
+        with suppress(ImportUndone):  # then that import's own undo corrects the gap
+            for script in ImportScripts(ctx, recorder, write, lambda *_: None, pack=pack):
+                yield from script
+
     script: Script[object]
     match request.action:
         case "list":
@@ -50,7 +64,7 @@ def answer_catalogue_request(
         case "complete":
             script = catalogue.complete(request.id)
         case "undo":
-            script = undo_some(request.id)
+            script = undo_some(request.id, store_gap)
     run_script(ctx, client, as_answer(request.token, script), done, try_s=TRY_S)
 
 

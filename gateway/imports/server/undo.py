@@ -5,7 +5,7 @@ readings and their chunks. All state is in the store, so any gateway can continu
 so at once. Retention and the other gateways treat these deletions like a client's.
 
 The undo visits a device's claims first, and then its blocks. A packer only moves readings from claims to
-blocks, so no reading is missed.
+blocks, so no reading is missed. Last, it corrects the device's gap records (`undo_gaps`).
 
 A *loose* reading has its own key, until the packer moves it into a block (`gateway.storage.series`). A
 claim's *mark* is a checksum of a stored value. Only a reading that still matches its mark is deleted.
@@ -14,12 +14,13 @@ claim's *mark* is a checksum of a stored value. Only a reading that still matche
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Set
+from collections.abc import Sequence, Set
 
 import msgspec
 from msgspec.structs import replace
 
 from edge.observation import alternate_keys
+from gateway.imports.server.undo_gaps import GapChange, StoreRecord, gap_changes
 from gateway.imports.server.undo_safety import Unsafe, check_permit, hold_restores, release_restores
 from gateway.observations.readings import GAP_PAYLOAD
 from gateway.storage.import_records.catalogue import State, Status, read_description, update_status
@@ -38,8 +39,10 @@ STEPS_MAX = 40
 _LISTED_CLAIMS = 16
 _AMONG_BLOCKS = b"~"
 """Precedes a position among blocks, so that it sorts after those among claims."""
+_AMONG_GAPS = b"\x7f"
+"""Precedes a position among gap records, which sorts last."""
 _NEXT_DEVICE = b""
-"""The position after a device's last block, which is also the start of the next device."""
+"""The position after a device's last step, which is also the start of the next device."""
 
 
 class UndoProgress(msgspec.Struct, frozen=True):
@@ -50,7 +53,7 @@ class UndoProgress(msgspec.Struct, frozen=True):
     """The number of readings that this request has deleted."""
 
 
-def undo_some(import_id: str) -> Script[UndoProgress | Unsafe | None]:
+def undo_some(import_id: str, store: StoreRecord) -> Script[UndoProgress | Unsafe | None]:
     """Begin or continue an undo. None if there is no such import."""
     description = yield from read_description(import_id)
     if description is None:
@@ -65,13 +68,17 @@ def undo_some(import_id: str) -> Script[UndoProgress | Unsafe | None]:
     devices = description.devices
     device, start = status.position
     index = bisect_left(devices, device)
+    changes = yield from gap_changes(description.dated_runs)
     removed = 0
     for _ in range(STEPS_MAX):
         if index == len(devices):
             break
-        step = _block_step if start.startswith(_AMONG_BLOCKS) else _claim_step
-        start, deleted = yield from step(import_id, devices[index], start)
-        removed += deleted
+        if not start.startswith(_AMONG_GAPS):
+            step = _block_step if start.startswith(_AMONG_BLOCKS) else _claim_step
+            start, deleted = yield from step(import_id, devices[index], start)
+            removed += deleted
+        if start.startswith(_AMONG_GAPS):
+            start = yield from _gap_step(import_id, changes.get(devices[index], ()), start, store)
         if start == _NEXT_DEVICE:
             index += 1
 
@@ -119,7 +126,7 @@ def _claim_step(import_id: str, device: str, start: bytes) -> Script[tuple[bytes
 def _block_step(import_id: str, device: str, start: bytes) -> Script[tuple[bytes, int]]:
     """Remove the import's readings from a few blocks. Raises DamagedBlock.
 
-    Return the next position, or `_NEXT_DEVICE` after the last block, and the number of deleted readings.
+    Return the next position, or `_AMONG_GAPS` after the last block, and the number of deleted readings.
     """
     from gateway.storage.series import codec, editing, provenance  # noqa: PLC0415 (they load NumPy)
     from gateway.storage.series.block import reading_mask  # noqa: PLC0415
@@ -149,7 +156,18 @@ def _block_step(import_id: str, device: str, start: bytes) -> Script[tuple[bytes
             return start, 0
     if more:
         return _AMONG_BLOCKS + cursor, deleted
-    return _NEXT_DEVICE, deleted
+    return _AMONG_GAPS, deleted
+
+
+def _gap_step(
+    import_id: str, changes: Sequence[GapChange], start: bytes, store: StoreRecord
+) -> Script[bytes]:
+    """Apply at most one change, and return the next position."""
+    change = min((change for change in changes if _AMONG_GAPS + change.key > start), default=None)
+    if change is None or (yield from check_permit(import_id)):
+        return _NEXT_DEVICE
+    yield from change.apply(store)
+    return _AMONG_GAPS + change.key
 
 
 def _withdraw(device: str, revision: int, claim: ImportClaim, others: list[ImportClaim]) -> Script[int]:

@@ -1,11 +1,13 @@
 """No value is held across a gap between dated files, whether a job reads the files or an import of them."""
 
+import json
 from pathlib import Path
 
 import pytest
 
 from birdhouse import import_files
 from gateway.imports.client.history import admin_client, list_imports, undo_import
+from gateway.imports.server.undo import STEPS_MAX
 from gateway.mapreduce.api.job_runs import run
 from gateway.mapreduce.compute import input_size
 from gateway.mapreduce.executors.local import run_local
@@ -25,9 +27,9 @@ def _in_own_folder(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
 
 
-@pytest.fixture(scope="module")
-def service(tmp_path_factory):
-    with served(tmp_path_factory.mktemp("gaps") / "data") as running:
+@pytest.fixture(scope="module", params=[[], ["--pack"]], ids=["loose", "packed"])
+def service(request, tmp_path_factory):
+    with served(tmp_path_factory.mktemp("gaps") / "data", *request.param) as running:
         yield running
 
 
@@ -179,9 +181,19 @@ def test_a_gap_applies_to_the_further_columns_of_its_own_series(store, settings,
 def test_an_undo_leaves_the_gaps_of_the_remaining_files(store, order, undone, minutes):
     files = {day: day_file(day, minutes) for day in order}
     ids = {day: import_files(file, store).id for day, file in files.items()}
-    assert undo_import(ids[undone], store) == len(minutes)
+    answer = admin_client(store, "", "", None).request("DELETE", f"/api/v1/imports/{ids[undone]}")
+    assert json.loads(answer) == {"state": "undone", "removed": len(minutes)}
     remaining = [file for day, file in files.items() if day != undone]
     for settings in ({"until": "2025-06-05"}, {"gap_max": "2d"}):
         assert over_store(store, **settings) == cells(run_local(daily(**settings), remaining))
     import_files(files[undone], store)
     assert over_store(store) == cells(run_local(daily(), list(files.values())))
+
+
+@pytest.mark.slow
+def test_an_undo_corrects_more_gaps_than_one_request_has_steps(store):
+    kinds = range(STEPS_MAX + 5)
+    form = "time," + ",".join(f"oven{n}" for n in kinds) + "\n", "{time}" + ",{value}" * len(kinds) + "\n"
+    ids = [import_files(day_file(day, WHOLE_DAY, form), store).id for day in (1, 2, 3)]
+    undo_import(ids[1], store)
+    assert over_store(store, how="time_on") == [23, None, 23] * len(kinds)

@@ -243,7 +243,7 @@ def test_an_undo_is_refused_during_and_after_a_restore(restore, imported_in):
     backup, store = (imported, live) if imported_in == "backup" else (live, imported)
     restore(backup, store, lambda: store.undo("1").run())
     store.import_("1", [])
-    assert "kv restore" in store.tier.result(undo.undo_some("1")).reason
+    assert "kv restore" in store.tier.result(undo.undo_some("1", store=None)).reason
     store.import_("2", map(Imported, (reading(1), reading(2)))).run()
     store.undo("2").run()
     store.assert_holds(reading(1))

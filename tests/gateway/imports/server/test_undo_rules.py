@@ -40,7 +40,7 @@ def test_an_undo_finds_its_readings_behind_a_page_of_others(packs, monkeypatch):
     gateways, readings = Gateways(packs=packs), [reading(1, 60.0 * n) for n in range(1, 7)]
     for import_id, observation in zip("111212", readings, strict=True):
         gateways.import_(import_id, as_blocks(observation)).run()
-    assert gateways.tier.result(undo.undo_some("2")) == undo.UndoProgress("undone", removed=2)
+    assert gateways.tier.result(undo.undo_some("2", store=None)) == undo.UndoProgress("undone", removed=2)
     gateways.assert_holds(*readings[:3], readings[4])
 
 
@@ -90,7 +90,7 @@ def test_a_live_photograph_keeps_the_chunks_of_an_upload_that_is_being_undone():
 def test_restores_are_held_back_between_the_requests_of_an_undo(monkeypatch):
     monkeypatch.setattr(undo, "STEPS_MAX", 1)
     tier = Gateways().import_("1", as_blocks(reading(1))).run().tier
-    while tier.result(undo.undo_some("1")).state == "undoing":
+    while tier.result(undo.undo_some("1", store=None)).state == "undoing":
         assert tier.do(b"EXISTS", history.HOLDS + b"1")
     assert not tier.do(b"EXISTS", history.HOLDS + b"1")
 
@@ -101,7 +101,7 @@ def test_an_undo_passes_over_the_keys_of_a_client(packs):
     keys = b"packed:obs:{a}:a", b"provenance:obs:{a}:a"
     for key in keys:
         gateways.tier.do(b"SET", key, b"note")
-    assert gateways.tier.result(undo.undo_some("1")).removed == 1
+    assert gateways.tier.result(undo.undo_some("1", store=None)).removed == 1
     assert gateways.tier.do(b"MGET", *keys) == [b"note", b"note"]
 
 
@@ -110,7 +110,12 @@ def test_two_undos_count_a_reading_once(packs):
     counts = []
 
     def count(gateways):
-        run_script(gateways, gateways.tier, undo.undo_some("1"), lambda _, done: counts.append(done.removed))
+        run_script(
+            gateways,
+            gateways.tier,
+            undo.undo_some("1", store=None),
+            lambda _, done: counts.append(done.removed),
+        )
         return gateways
 
     for _ in overtakings(lambda store: store.import_("1", as_blocks(reading(1))), count, count, packs):
