@@ -2,12 +2,13 @@
 
 A query that only selects and aggregates values gets them converted, like a job that only names its keys and
 values. A query that calculates or compares may already allow for the units. It gets the readings as they are,
-and stops if it reads the values of a kind that has several.
+and stops if it may read the values of one kind in several units.
 """
 
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from typing import Any
 
 import duckdb
@@ -15,7 +16,7 @@ import duckdb
 from gateway.mapreduce.inputs.splits import AmbiguousFile
 from gateway.mapreduce.inputs.units import UNIT_RULE_PARAMETER, UnitReport
 from gateway.mapreduce.output.parquet import literal, quoted
-from gateway.meaning import names_a_unit
+from gateway.meaning import UNIT_NAMES, is_one_of, names_a_unit
 from gateway.sql.usage import QueryUsage
 from gateway.tables.ambiguity import Choice
 from gateway.tables.database import connect
@@ -24,7 +25,7 @@ _CHOICES = (
     Choice("Birdhouse converts to one unit", parameters={UNIT_RULE_PARAMETER: "convert"}),
     Choice("the query gets the written units", parameters={UNIT_RULE_PARAMETER: "keep"}),
 )
-_MARKED_COLUMN = "value_in_mixed_units"
+_MARKED_COLUMN = "value_in_unit_"
 
 
 def may_convert(usage: QueryUsage) -> bool:
@@ -37,40 +38,62 @@ def check_units(database: Any, usage: QueryUsage, report: UnitReport) -> None:
     """Raise AmbiguousFile if a query may read values of one kind in units that convert."""
     for kind in report.kinds:
         groups = report.convertible_units(kind)
-        if groups and _may_read_values(database, usage, kind, sum(report.payloads[kind].values())):
+        if groups and _may_mix_units(database, usage, kind, sum(report.payloads[kind].values())):
             units = " and in ".join(groups[0][:4])
             raise AmbiguousFile(f"{kind} is in {units}, and the query does not state who converts", _CHOICES)
 
 
-def _may_read_values(database: Any, usage: QueryUsage, kind: str, readings: int) -> bool:
-    """Whether a query may read the values of a kind, of which this many readings were loaded.
+def _may_mix_units(database: Any, usage: QueryUsage, kind: str, readings: int) -> bool:
+    """Whether a query may read values in several units of a kind, of which this many readings were loaded.
 
-    DuckDB plans the query over empty tables, in which that kind's values have a column of their own. The
-    plan lacks the column if the query's conditions exclude the kind, or if it does not use `value`.
+    DuckDB plans the query over empty tables, in which the values of each unit have a column of their own. The
+    plan lacks that column if the query's conditions exclude every series with the unit, or if the query does
+    not use `value`.
     """
     if not usage.needs_table("readings") or not ("value" in usage.names or usage.may_select_all()):
         return False
     statements = database.extract_statements(usage.query)
     if [statement.type for statement in statements] != [duckdb.StatementType.SELECT]:
         return True  # planning the last statement would execute the others
-    # Readings that were renamed to the query's spelling (`stored_readings`) could have any kind.
-    under_this_name = len(database.sql(f"FROM exported WHERE kind = {literal(kind)} AND value IS NOT NULL"))
-    shown_kind = literal(kind) if under_this_name >= readings else "kind"
     view = database.view("readings")
-    columns = ", ".join(
-        f"{quoted(name)} {type_}" for name, type_ in zip(view.columns, view.types, strict=True)
-    )
+    types = dict(zip(view.columns, view.types, strict=True))
+    columns = ", ".join(f"{quoted(name)} {type_}" for name, type_ in types.items())
+    labels = [
+        name for name in ("kind", "device", "unit") if name in usage.names and types.get(name) == "VARCHAR"
+    ]
+    selects = ["FROM other_kinds"]
     with connect() as planner:
         planner.execute(f"""
             SET disabled_optimizers = 'statistics_propagation';  -- it would notice that the tables are empty
-            CREATE TABLE other_kinds ({columns});
-            CREATE TABLE this_kind AS SELECT *, value AS {_MARKED_COLUMN} FROM other_kinds;
-            CREATE VIEW readings AS FROM other_kinds UNION ALL
-                SELECT * EXCLUDE ({_MARKED_COLUMN}) REPLACE ({shown_kind} AS kind, {_MARKED_COLUMN} AS value)
-                FROM this_kind
+            CREATE TABLE other_kinds ({columns})
         """)
+        for number, series in enumerate(_series_by_unit(database, kind, readings, labels)):
+            marked = f"{_MARKED_COLUMN}{number}"
+            planner.execute(f"CREATE TABLE unit_{number} AS SELECT *, value AS {marked} FROM other_kinds")
+            for cells in series:
+                known = [f"{literal(cell)} AS {name}" for name, cell in cells.items() if cell is not None]
+                replaced = ", ".join([*known, f"{marked} AS value"])
+                selects.append(f"SELECT * EXCLUDE ({marked}) REPLACE ({replaced}) FROM unit_{number}")
         try:
+            planner.execute(f"CREATE VIEW readings AS {' UNION ALL '.join(selects)}")
             ((_, plan),) = planner.execute(f"EXPLAIN (FORMAT JSON) {usage.query}").fetchall()
         except duckdb.Error:  # it may need another table, such as `source`
             return True
-    return _MARKED_COLUMN in plan
+    return len(set(re.findall(rf"{_MARKED_COLUMN}\d+", plan))) > 1
+
+
+def _series_by_unit(
+    database: Any, kind: str, readings: int, labels: Sequence[str]
+) -> list[list[dict[str, str | None]]]:
+    """For each way in which a kind's readings state their unit, their distinct cells in `labels`."""
+    rows = database.sql(f"FROM readings WHERE kind = {literal(kind)} AND value IS NOT NULL")
+    if len(rows) < readings:  # those that were renamed to the query's spelling could have any kind
+        rows = database.sql("FROM readings WHERE value IS NOT NULL")
+    fields = rows.project("unnest(json_keys(fields))").distinct().fetchall()
+    # The unit is in a field of its own, or in the name of the first field (`payload_units.stated_unit`).
+    unit = [f"fields ->> {literal(name)}" for (name,) in sorted(fields) if is_one_of(name, UNIT_NAMES)]
+    unit.append("json_keys(fields)[1]")
+    by_unit: dict[str, list[dict[str, str | None]]] = {}
+    for stated, *cells in rows.project(", ".join([f"[{', '.join(unit)}]", *labels])).distinct().fetchall():
+        by_unit.setdefault(repr(stated), []).append(dict(zip(labels, cells, strict=True)))
+    return list(by_unit.values())

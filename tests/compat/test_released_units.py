@@ -110,7 +110,8 @@ def test_a_query_of_exported_readings_keeps_its_result(tmp_path, readings, query
             head = {"device": device, "sequence": hour, "kind": "power", "t_event": MAY_S + 3600 * hour}
             print(json.dumps(head | {"payload": {"value": value, "unit": unit}}), file=file)
     parameters = {}
-    if readings in (METERS, RESCALED):
+    reads_one_unit = query.endswith("where device = 'b'")
+    if readings in (METERS, RESCALED) and not reads_one_unit:
         with pytest.raises(InputError, match="does not state who converts"):
             run_sql(f"select {query}", [path], TableOptions())
         parameters = KEEP

@@ -114,6 +114,10 @@ def test_a_ready_made_job_with_code_gets_converted_values(path):
         ("select sum(2 * value) x from readings where kind <> 'power' and value > 1", 8),
         ("with wet as (from readings where kind like 'r%') select a.value * b.value x from wet a, wet b", 16),
         ('select sum(2 * "payload.value") x from source', 2018),
+        ("select sum(2 * value) x from readings where kind = 'rain' or device = 'b'", 16),
+        ("select sum(value) x from readings where device = 'b' and value > 2", 3),
+        ("select max(2 * value) x from readings where device not like 'b%'", 2000),
+        ("select sum(1000 * value) x from readings where unit = 'kW'", 3000),
     ],
 )
 def test_a_query_runs_if_it_calculates_with_no_mixed_values(path, query, expected):
@@ -124,7 +128,9 @@ def test_a_query_runs_if_it_calculates_with_no_mixed_values(path, query, expecte
     "query",
     [
         "select count(*) from readings where value > 2000",
-        "select sum(2 * value) from readings where kind = 'rain' or device = 'b'",
+        "select sum(2 * value) from readings where device in ('a', 'b')",
+        "select sum(value) from readings where device = 'b' or value > 2000",
+        "select a.value - b.value from readings a, readings b where a.device = 'a' and b.device = 'b'",
         "select sum(2 * value) from readings where kind = 'pow' || 'er'",
         "select device from readings order by 2 * value limit 1",
         "select * from readings where unit is not null",
@@ -136,6 +142,12 @@ def test_a_query_runs_if_it_calculates_with_no_mixed_values(path, query, expecte
 def test_a_query_stops_if_it_may_calculate_with_mixed_values(path, query):
     with pytest.raises(BadFile, match=QUESTION):
         run_sql(query, [path], TableOptions())
+
+
+def test_a_query_stops_if_its_device_has_changed_the_unit(tmp_path):
+    path = export(tmp_path, [("a", 1000, "W"), ("b", 500, "W"), ("b", 3, "kW")])
+    with pytest.raises(BadFile, match=QUESTION):
+        run_sql("select sum(2 * value) from readings where device = 'b'", [path], TableOptions())
 
 
 def released_facts(**report):
