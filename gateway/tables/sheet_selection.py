@@ -1,7 +1,7 @@
 """Replaces each workbook of an input by the sheets to read, which then count as files of their own.
 
 Sheets of data with the same headings are one table. If a workbook has several tables, and the job could read
-more than one of them, the user must choose. `checking.sheet_devices` then decides what the devices are.
+more than one of them, the user must choose. `checking.file_rules` then decides what the devices are.
 """
 
 from __future__ import annotations

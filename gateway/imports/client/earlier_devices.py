@@ -1,6 +1,6 @@
 """Gives dated files and sheets the devices that earlier imports have given them.
 
-Their names depend on what is read with them (`dated_files`, `sheet_devices`). A file that was imported alone,
+Their names depend on what is read with them (`dated_files`, `file_rules`). A file that was imported alone,
 or by 0.10.0, may have had another name, and would be stored twice. So there are two rules:
 
 1. A file keeps the device under which the store has its rows.

@@ -15,7 +15,7 @@ added on a worker, inside the network or at the end. `aggregate` states the laws
 - How are counters and angles treated? `increase` and `direction`.
 - Which results are estimates? `distinct`, and `quantile_sketch` inside the network.
 - Which sequence numbers are missing? `gaps`.
-- Which window has a time? `windows`, with `local_time` for zones and calendars.
+- Which window has a time? `windows`.
 """
 
 from gateway.mapreduce.aggregates.aggregate import Aggregate, Unsuitable

@@ -2,5 +2,4 @@
 
 Start with `job_runs`. `job_plans` explains a job without running it.
 `job_outputs` saves a result, and `job_frames` converts from and to DataFrames.
-`job_probes` checks a doubtful result with a second job.
 """

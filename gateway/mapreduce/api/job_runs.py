@@ -15,17 +15,17 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from gateway.mapreduce import jobs as ready
-from gateway.mapreduce.api.job_probes import check_stored_fields
 from gateway.mapreduce.compute.examination import examine
 from gateway.mapreduce.compute.interval_files import with_file_intervals
 from gateway.mapreduce.data.errors import OBJECT_FILE, JobFailed
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.inputs.day_zone import day_zone, moves_windows
-from gateway.mapreduce.inputs.splits import InputPlan, Inputs, plan_inputs
+from gateway.mapreduce.inputs.splits import InputPlan, Inputs, Selection, plan_inputs
 from gateway.mapreduce.inputs.stored.long_kinds import about_unknown_names
 from gateway.mapreduce.loading.job_input import expected_input
 from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.loading.job_modules import file_source, fitted
+from gateway.mapreduce.loading.usage import wanted_of
 from gateway.mapreduce.model.job import (
     SOURCE_BYTES_MAX,
     Job,
@@ -39,7 +39,7 @@ from gateway.mapreduce.model.job import (
 )
 from gateway.mapreduce.output.diagnosis import diagnose, empty_fields, explaining_no_output, layouts_as_read
 from gateway.mapreduce.output.results import Result
-from gateway.mapreduce.output.unknown_names import Series
+from gateway.mapreduce.output.unknown_names import Series, check_value
 from gateway.mapreduce.planning import plan_again, plan_job
 from gateway.tables.job_names import kind_instead_of_default
 from gateway.tables.options import TableOptions
@@ -184,7 +184,7 @@ def run(
     if not paths and (not result.records or empty_fields(source, result)):
         stored = gateway(at).series()
     if stored:
-        check_stored_fields(source, result, stored, lambda probe: _run_over_store(probe, at))
+        _check_stored_fields(source, result, stored, at)
     outcome = outcome_of(source, plan, result, state, stored=stored)
     if not paths:
         diagnostics = (*outcome.diagnostics, *_about_long_kinds(source, at))
@@ -298,3 +298,28 @@ def list_jobs(at: str | ApiClient, *, expected: bool = True) -> dict[str, Any]:
         unanswered = isinstance(error.__cause__, ApiError) and not error.__cause__.status
         problem = "" if unanswered and not expected else str(error)
         return {"jobs": [], "workers": {}, "ready_made": ready.descriptions(), "problem": problem}
+
+
+def _check_stored_fields(source: JobSource, result: Result, stored: Series, at: str | ApiClient) -> None:
+    """Raise InputError if a result is empty or 0 because no stored record has a field of the job."""
+    job = load(source)
+    fields = list(empty_fields(source, result))
+    if not result.records:
+        # A kind, device or period without readings says nothing about the fields.
+        if not job.counts_rows or job.source != Selection():
+            return
+        fields = list(wanted_of(source, job).columns)
+    for field in fields:
+        if field not in result.facts.headings:
+            counts = _run_over_store(_probe(field), at)
+            if not any(row["n"] for _, row in counts.rows()):
+                check_value(field, (), stored)
+
+
+def _probe(field: str) -> JobSource:
+    """A job that counts the records of each kind that have a field."""
+    text = (
+        "from gateway.mapreduce import Count, Observations\n"
+        f"job = Observations().key('kind').aggregate(n=({field!r}, Count()))\n"
+    )
+    return JobSource("probe", "probe.py", text, {})

@@ -12,7 +12,7 @@ docs/algorithms/mapreduce.md explains the algorithm.
 - What does a map task need besides its records? `split_metadata`.
 - What happens to a result? `publisher`, which uses the modules of the next three questions.
 - What if a replica of the input has wrong data? `replica_watch`.
-- How are the status and the result read? `queries` and `chunks`.
+- How are the status and the result read? `publisher` and `chunks`.
 - When are results deleted? `kept_results`; `query_copies` for SQL, and `leftovers` for what failures leave.
 - What if a result does not fit on the disk? `room`.
 - What if there is no storage tier? `sink_store`.

@@ -17,22 +17,29 @@ from __future__ import annotations
 
 import os
 import re
+from array import array
 from collections import Counter
 from collections.abc import Iterable
 from datetime import UTC, datetime
+from itertools import repeat
 from pathlib import Path
+from zlib import crc32
 
+import numpy as np
 from msgspec.structs import replace
+from numpy.typing import NDArray
 
 from gateway.meaning import UNIX_S_MAX
 from gateway.tables import rules
-from gateway.tables.checking.agreement import agree
+from gateway.tables.checking.profile import hashed
 from gateway.tables.checking.time_spans import Span, follows, span_of
 from gateway.tables.device_patterns import stem_of
 from gateway.tables.layout import Layout
+from gateway.tables.opening.blocks import blocks
 from gateway.tables.opening.per_file import each_file
 from gateway.tables.options import TableOptions
 from gateway.tables.parsing.cells import name_of
+from gateway.tables.parsing.rows import Reading, readings
 from gateway.tables.schema import stated
 from underlay.wording import abridged_list
 
@@ -169,7 +176,7 @@ def _are_one_logger(files: dict[Path, Layout]) -> bool:
         if latest and not follows(spans[latest], spans[name]):
             is_namesake = os.path.basename(name) == os.path.basename(latest)
             shared = first_s, min(last_s, spans[latest][1])
-            if not is_namesake or not agree(tables[latest], tables[name], shared):
+            if not is_namesake or not _share_a_reading(tables[latest], tables[name], shared):
                 return False
         if not latest or last_s >= spans[latest][1]:
             latest = name
@@ -204,3 +211,29 @@ def _distinct_names(loggers: list[str], taken: Iterable[str]) -> list[str]:
             if is_whole_path or (counts[end] == 1 and end not in taken):
                 names.setdefault(logger, end or "unnamed")
     return [names[logger] for logger in loggers]
+
+
+def _share_a_reading(one: dict[Path, Layout], other: dict[Path, Layout], period: Span) -> bool:
+    """Whether two files have an equal reading in `period`. The search for copies asks if others differ.
+
+    Each is given as its tables, because a workbook may have several.
+    """
+    left, right = (
+        np.concatenate(list(each_file(_hashes, tables, tables.values(), repeat(period))))
+        for tables in (one, other)
+    )
+    return bool(np.isin(left, right).any())
+
+
+def _hashes(path: Path, layout: Layout, period: Span) -> NDArray[np.uint64]:
+    """For each reading in `period`, a hash of its time, kind and value."""
+    first_s, last_s = period
+    times_s, kinds, values = array("d"), array("Q"), array("Q")
+    for row in readings(layout, blocks(path, layout), Reading, on_bad=lambda *_: None):
+        if first_s <= row.t_event <= last_s and (row.value is not None or layout.shape == "events"):
+            times_s.append(row.t_event)
+            kinds.append(crc32(ascii(row.kind).encode()))
+            value = float(row.value) if isinstance(row.value, int) else row.value
+            values.append(crc32(ascii(value).encode()))
+    columns = [np.frombuffer(column, np.uint64) for column in (times_s, kinds, values)]
+    return hashed(columns)

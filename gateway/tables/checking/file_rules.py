@@ -6,6 +6,10 @@
 
 Rules 2 and 3 depend on the readings. That is harmless for one job, but stored names last, so an import asks.
 
+The sheets of a workbook share their devices if they follow each other in time, or agree where they overlap.
+Otherwise each sheet's name becomes part of its devices' names. Unlike files, sheets are compared in full: a
+workbook fits in memory, and its sheets have no names of their own to fall back on.
+
 `missed` says what to do with columns that separate series but are not in the device's name (see
 `options.MissedKeys`).
 """
@@ -15,7 +19,7 @@ from __future__ import annotations
 import os
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import chain, compress, islice, repeat
+from itertools import chain, combinations, compress, groupby, islice, repeat
 from pathlib import Path
 
 import numpy as np
@@ -23,15 +27,16 @@ from msgspec.structs import replace
 
 from gateway.tables.checking.profile import Coded, Profile
 from gateway.tables.checking.series_tags import check_tags
-from gateway.tables.checking.sheet_devices import with_sheet_devices
+from gateway.tables.checking.time_spans import Span, follows, span_of
 from gateway.tables.columns.devices import may_be_shared
 from gateway.tables.detecting.headers import SAMPLE_ROWS
 from gateway.tables.device_patterns import SUFFIXES
 from gateway.tables.layout import Layout
 from gateway.tables.opening.blocks import Block, blocks, count_lines
-from gateway.tables.opening.per_file import each_file
-from gateway.tables.opening.sheet_paths import sheet_of, with_sheet_name
+from gateway.tables.opening.per_file import each_file, reads_file
+from gateway.tables.opening.sheet_paths import sheet_of, with_sheet_name, workbook_of
 from gateway.tables.options import MissedKeys, TableOptions
+from gateway.tables.parsing.cells import name_of
 from gateway.tables.parsing.rows import Reading, readings
 from gateway.tables.schema import stated
 from underlay.errors import InputError
@@ -41,6 +46,10 @@ _Point = tuple[str, str, float, object]
 _READINGS_MAX = 32 * SAMPLE_ROWS
 _READINGS_PER_FILE_MIN = 20
 _PROBE_BYTES = 1 << 15
+_Values = dict[float, object]
+"""The values of a series, by time."""
+_RUNS_MAX = 3
+"""One sheet may fill a gap of another. That gives three runs of times, each from one sheet."""
 
 
 def apart(
@@ -52,7 +61,7 @@ def apart(
     _, options = stated(options)
     if not options.device:
         _add_folders(paths, layouts)
-        layouts = with_sheet_devices(paths, layouts)
+        layouts = _with_sheet_devices(paths, layouts)
     if missed == "keep" or options.schema:
         return layouts
     if missed == "leave" and options.device:
@@ -83,7 +92,7 @@ def _apart_by_readings(paths: Sequence[Path], layouts: list[Layout], options: Ta
     """Give files separate devices if their readings show different loggers (rules 2 and 3)."""
     absolute_paths = [Path(os.path.abspath(path)) for path in paths]
     samples = _first_readings(paths, layouts)
-    if options.device:  # otherwise `sheet_devices` has compared the sheets of a workbook
+    if options.device:  # otherwise `_with_sheet_devices` has compared the sheets of a workbook
         sheets = [path / sheet_of(own) for path, own in zip(absolute_paths, paths, strict=True)]
         pairs, interleaved = _compared(sheets, samples)
     else:
@@ -210,3 +219,64 @@ def _compared(
             if between_count > len(file_times_s & other_times_s):
                 interleaved.append((other, n))
     return [pair for pair, vote in votes.items() if vote > 0], interleaved
+
+
+def _with_sheet_devices(paths: Sequence[Path], layouts: Sequence[Layout]) -> list[Layout]:
+    """Name the devices after the sheets, in each workbook that has sheets of different loggers."""
+    by_workbook: dict[Path, dict[Path, Layout]] = {}
+    for path, layout in zip(paths, layouts, strict=True):
+        # The events of one device may share an instant, so a column that names it has the last word.
+        is_named = layout.has_payloads or (layout.shape == "events" and layout.device >= 0)
+        if sheet_of(path) and layout.time and not is_named:
+            by_workbook.setdefault(workbook_of(path), {})[path] = layout
+    renamed: dict[Path, Layout] = {}
+    for workbook, sheets in by_workbook.items():
+        if len(sheets) > 1 and _has_several_loggers(workbook, _overlapping(sheets)):
+            renamed |= {path: _named_after_sheet(layout) for path, layout in sheets.items()}
+    return [renamed.get(path, layout) for path, layout in zip(paths, layouts, strict=True)]
+
+
+def _overlapping(sheets: dict[Path, Layout]) -> list[Layout]:
+    """The sheets that overlap another one in time."""
+    spans = zip(each_file(span_of, sheets, sheets.values()), sheets.values(), strict=True)
+    timed: list[tuple[Span, Layout]] = [(span, layout) for span, layout in spans if span]
+    overlapping: dict[str, Layout] = {}
+    for (one_span, one), (other_span, other) in combinations(timed, 2):
+        if not follows(*sorted([one_span, other_span])):
+            overlapping |= {one.sheet: one, other.sheet: other}
+    return list(overlapping.values())
+
+
+@reads_file
+def _has_several_loggers(workbook: Path, sheets: list[Layout]) -> bool:
+    by_series: dict[tuple[str, str], list[_Values]] = {}
+    for layout in sheets:
+        of_sheet: dict[tuple[str, str], _Values] = {}
+        for row in readings(layout, blocks(workbook, layout), Reading, on_bad=lambda *_: None):
+            if row.value is not None or layout.shape == "events":
+                of_sheet.setdefault((row.device, row.kind), {})[row.t_event] = row.value
+        for series, values in of_sheet.items():
+            if any(_disagree(earlier, values) for earlier in by_series.get(series, ())):
+                return True
+            by_series.setdefault(series, []).append(values)
+    return False
+
+
+def _disagree(one: _Values, other: _Values) -> bool:
+    """Whether two sheets have a series from different loggers.
+
+    A later export may correct a few values. But two rain gauges agree on every dry day, so each distinct
+    value counts as only one agreement.
+    """
+    shared = one.keys() & other.keys()
+    agreements = len({repr(one[time_s]) for time_s in shared if one[time_s] == other[time_s]})
+    differences = sum(one[time_s] != other[time_s] for time_s in shared)
+    runs = sum(1 for _ in groupby(sorted(one.keys() ^ other.keys()), key=one.__contains__))
+    return differences + max(0, runs - _RUNS_MAX) > agreements
+
+
+def _named_after_sheet(layout: Layout) -> Layout:
+    sheet = name_of(layout.sheet)
+    if layout.device >= 0:
+        return replace(layout, device_prefix=f"{layout.device_prefix}{sheet}/")
+    return replace(layout, device_name=f"{layout.device_name}/{sheet}")

@@ -4,7 +4,6 @@
 - What is the format? `sniffing`. Where is the header? `header_search`, `header_rows` and `headers`.
 - Where is the header of a table of links, sites or receptions? `named_header`.
 - How are numbers and times written? `notations` combines the evidence of all files.
-- What if a date and a time look like numbers? `compact_times`.
 - Do only some times have a zone? `mixed_zones`. Which zones do they have? `time_zones`.
 - Which rows are not records? `skipped_rows`. What lies beyond the sample? `distinct`.
 - What if there are no times? `untimed` and `totals`.

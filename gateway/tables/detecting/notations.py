@@ -8,6 +8,7 @@ with its header, if they agree. Otherwise it is read as it would be alone.
 from __future__ import annotations
 
 import re
+import shlex
 from collections.abc import Collection, Iterator
 from contextlib import suppress
 from itertools import filterfalse, islice
@@ -17,22 +18,26 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from gateway.tables import rules
-from gateway.tables.columns.time_parts import pattern_of_parts
-from gateway.tables.detecting.compact_times import with_date_question, with_month_question
+from gateway.tables.ambiguity import Choice, Question, column_argument
+from gateway.tables.columns.headings import heading_key
+from gateway.tables.columns.time_parts import are_day_numbers, named_parts, pattern_of_parts
 from gateway.tables.detecting.headers import SAMPLE_ROWS
 from gateway.tables.layout import Layout
 from gateway.tables.opening.blocks import blocks
 from gateway.tables.opening.containers import parquet_zone
 from gateway.tables.opening.per_file import reads_file
-from gateway.tables.options import TableOptions
+from gateway.tables.options import TableOptions, flags_of
 from gateway.tables.parsing import times
 from gateway.tables.parsing.cells import decimal_evidence, decimal_sign
 from gateway.tables.parsing.missing_times import is_missing_time
 from gateway.tables.parsing.named_zones import named_zone, names_a_zone, zone_question
+from gateway.tables.parsing.pattern_hints import fitting_patterns
 from gateway.tables.parsing.recording_times import clock_pattern, format_for_file
 from gateway.tables.parsing.repeated_hours import all_lines_have
 from gateway.tables.parsing.rows import aligned_cells, cells_of, time_cell
 from gateway.tables.parsing.short_years import short_dates, year_place, year_place_in_name
+from gateway.tables.parsing.times import FORMATS, moment_of
+from gateway.tables.parsing.yearless import in_leap_year
 from gateway.tables.parsing.zone_column import column_question
 from underlay.diagnostics import Diagnostic
 
@@ -180,8 +185,8 @@ def with_notations(
     if rows and not options.time_format:
         layout = layout.noting(*_about_format(form, heading, sample))
         if layout.time and "t_event" not in options.column_map():
-            layout = with_date_question(layout, rows)
-            layout = with_month_question(layout, sample)
+            layout = _with_date_question(layout, rows)
+            layout = _with_month_question(layout, sample)
     if not zone and has_local_times(layout, rows):
         question = zone_question(heading) if names_a_zone(heading) else column_question(layout, rows)
         if question:
@@ -304,3 +309,48 @@ def _about_format(form: str, heading: str, sample: list[str]) -> Iterator[Diagno
         yield rules.AMBIGUOUS_TIME("the times fall on 1 January 1970", hint)
     elif form == "s" and heading != "t_event" and ends_with_small_number:
         yield guessed(f"{heading!r} is read as seconds since 1970", hint)
+
+
+def _with_date_question(layout: Layout, rows: list[list[str]]) -> Layout:
+    """Add a question if one of `Date` and `Time` is read as a number, although they fit a pattern together.
+
+    An example is `081109` and `203615`. SQL and a user's functions may not depend on the dates, so they get a
+    warning instead.
+    """
+    keys = [heading_key(name) for name in layout.names]
+    if layout.time_format not in ("s", "excel") or "date" not in keys or "time" not in keys:
+        return layout
+    places = (keys.index("date"), keys.index("time"))
+    if layout.time[0] not in places:
+        return layout
+    joined = (" ".join(row[at].strip() for at in places) for row in rows)
+    cells = [cell for cell in joined if cell[0].isdigit() and cell[-1].isdigit()]
+    columns = f"t_event={column_argument(layout.names, places)}"
+    choices = []
+    for pattern in fitting_patterns(cells):
+        meaning = f"{moment_of(cells[0], in_leap_year(pattern)):%d %B %Y, %H:%M}".lstrip("0")
+        choices.append(Choice(meaning, TableOptions(columns=columns, time_format=pattern)))
+    if not choices:
+        return layout
+
+    problem = f"{cells[0]!r} may be a date and a time of day"
+    as_number = f"{layout.names[layout.time[0]]!r} is read as {FORMATS[layout.time_format]}"
+    flags = " or ".join(shlex.join(flags_of(choice.options)) for choice in choices)
+    warning = rules.AMBIGUOUS_TIME(f"{problem}, but {as_number}", f"Use {flags}.")
+    choices.append(Choice(as_number, TableOptions(time_format=layout.time_format)))
+    layout = replace(layout, questions=(Question("date", problem, tuple(choices)), *layout.questions))
+    return layout.noting(warning, replacing=rules.TIME_FORMAT_GUESSED)
+
+
+def _with_month_question(layout: Layout, sample: list[str]) -> Layout:
+    """Add a question if days of the month are read as seconds, because the other parts are unreadable."""
+    parts = named_parts(layout.names, [*layout.time, *range(len(layout.names))])
+    are_days = layout.time == (parts.get("day"),) and are_day_numbers(sample)
+    if layout.time_format != "s" or not are_days:
+        return layout
+    day, month = (layout.names[parts[part]] for part in ("day", "month"))
+    problem = f"{month!r} and {day!r} do not give times, which need whole numbers or English names of months"
+    as_number = Choice(f"{day!r} is read as Unix seconds", TableOptions(time_format="s"))
+    layout = replace(layout, questions=(Question("date", problem, (as_number,)), *layout.questions))
+    warning = rules.AMBIGUOUS_TIME(f"{problem}, so {as_number.description}")
+    return layout.noting(warning, replacing=rules.TIME_FORMAT_GUESSED)

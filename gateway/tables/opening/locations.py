@@ -9,7 +9,6 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 from gateway.tables import rules
-from gateway.tables.opening.prose import is_prose
 from gateway.tables.opening.s3 import S3Path
 from gateway.tables.opening.sheet_paths import sheet_of, sheet_path, workbook_of
 from underlay.diagnostics import report
@@ -33,6 +32,11 @@ _UNLIKELY = (
 """Drafts, backups and media. As in Hive and Spark, a leading underscore excludes a name."""
 _NO_TABLE = r"\.(?:md|rst|html?|xml|toml|ya?ml|py|ipynb|r|sh|sql)$"
 _FORMAT = re.compile(r"(\.(csv|tsv|json|jsonl|ndjson|parquet|xlsx?|ods|gz|bz2|xz|zip))+$", re.IGNORECASE)
+_PROSE_LINE_BYTES_MAX = 4096
+_TIME = re.compile(rb"\d+(?:[-./]\w{1,3}[-./]\d+|(?::\d\d)+)|\d{8,}")
+_NUMBER = re.compile(rb"\d+(?:\.\d+)?")
+_SEPARATOR = re.compile(rb"[\t;|{=]|,\S")
+_BINARY = re.compile(rb"[\x00-\x08]")
 
 
 def input_path(name: InputName) -> Path:
@@ -174,7 +178,7 @@ def _without_prose(files: list[Path], prose: list[Path]) -> list[Path]:
     others = [file for file in files if not _FORMAT.search(file.name)]
     if len(others) == len(files):
         return files
-    found = dict.fromkeys(filter(is_prose, others))
+    found = dict.fromkeys(filter(_is_prose, others))
     prose += found
     return [file for file in files if file not in found]
 
@@ -190,3 +194,37 @@ def _check_copies(files: list[Path]) -> None:
         if other != file:
             hint = "choose with a pattern such as '*.csv', or name both as inputs"
             raise InputError(f"may hold the same data as {other.name}", file=file, hint=hint)
+
+
+def _is_prose(path: Path) -> bool:
+    """Whether most lines are words with at most one number, and no line might be a row with a time.
+
+    Such a text, like the log of a download, may lie among tables.
+    """
+    lines = sentences = 0
+    try:
+        with path.open("rb") as file:
+            for line in map(bytes.strip, iter(lambda: file.readline(_PROSE_LINE_BYTES_MAX), b"")):
+                if _BINARY.search(line) or _may_be_timed_row(line):
+                    return False
+                lines += bool(line)
+                sentences += _is_sentence(line)
+    except OSError:
+        return False  # the reader reports it
+    return 2 * sentences > lines
+
+
+def _may_be_timed_row(line: bytes) -> bool:
+    """Whether a line has a time, other than as the only number after a label.
+
+    >>> _may_be_timed_row(b"Start: 2023-06-16 12:00"), _may_be_timed_row(b"Start: 2023-06-16 21.5")
+    (False, True)
+    """
+    label, *rest = _TIME.split(line)
+    if not rest:
+        return False
+    return not label.rstrip().endswith(b":") or re.search(rb"\d", b"".join([label, *rest])) is not None
+
+
+def _is_sentence(line: bytes) -> bool:
+    return line[:1].isalpha() and not _SEPARATOR.search(line) and len(_NUMBER.findall(line)) < 2

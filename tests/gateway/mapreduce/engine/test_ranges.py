@@ -13,7 +13,7 @@ from edge.observation import Observation, ObservationId
 from edge.sensors.datasets import Measurement
 from gateway.mapreduce import JobSource
 from gateway.mapreduce.data.records import Record
-from gateway.mapreduce.engine import queries, range_planning
+from gateway.mapreduce.engine import publisher, range_planning
 from gateway.mapreduce.engine.job_state import JobLog
 from gateway.mapreduce.engine.messages import AskPlan, Submit
 from gateway.mapreduce.engine.worker import WorkerConfig
@@ -193,7 +193,7 @@ def test_a_join_reads_only_its_two_kinds(tmp_path: Path) -> None:
 
 
 def test_a_plan_without_time_to_count_covers_all_keys(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(queries, "_COUNT_FOR_S", 0.0)
+    monkeypatch.setattr(publisher, "_COUNT_FOR_S", 0.0)
     scene = Scene()
     scene.store(observations(1, devices=3))
     plan = scene.ask(AskPlan(0, (ALL_SLOTS,), load(ready_made("hourly", HOUR)).key_ranges))
