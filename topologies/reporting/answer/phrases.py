@@ -102,7 +102,7 @@ def sentence(clause: str) -> str:
     ('Star wins.', 'hosts=3 wins.')
     """
     initial = clause[0]
-    begins_with_plain_word = re.match(r"[a-z-]+[ ,:]", clause)
+    begins_with_plain_word = re.match(r"[a-z-]+([ ,:]|\. |$)", clause)
     if begins_with_plain_word:
         initial = initial.upper()
     return f"{initial}{clause[1:]}."

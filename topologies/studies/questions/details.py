@@ -7,11 +7,11 @@ from collections.abc import Iterator, Sequence
 from topologies.formats import percent
 from topologies.ranking.contenders import Contender
 from topologies.ranking.elimination import ranking
-from topologies.reporting.answer.phrases import lead_in_words
+from topologies.reporting.answer.phrases import lead_in_words, sentence
 from topologies.spec.tables.question import QuestionSettings
 from topologies.statistics.estimates import unseen_share
 from topologies.studies.questions.findings import criteria, deciding
-from topologies.studies.questions.wording import Line, sentence, values
+from topologies.studies.questions.wording import Line, values
 
 
 def lines(question: QuestionSettings, choices: Sequence[Contender]) -> Iterator[Line]:

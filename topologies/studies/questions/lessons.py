@@ -14,10 +14,11 @@ from msgspec.structs import replace
 
 from topologies.bundled import examples_folder
 from topologies.ranking.contenders import Contender
+from topologies.reporting.answer.phrases import sentence
 from topologies.results import Comparison
 from topologies.studies.questions.findings import PROJECTED, deciding
 from topologies.studies.questions.plan import QuestionPlan, plan_question
-from topologies.studies.questions.wording import sentence, values
+from topologies.studies.questions.wording import values
 
 LESSONS = {
     "architecture": (

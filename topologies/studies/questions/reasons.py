@@ -10,10 +10,11 @@ from collections.abc import Iterator, Sequence
 
 from topologies.ranking.contenders import Contender, Criterion, RunRow
 from topologies.reporting.answer.main_reasons import main_limit
+from topologies.reporting.answer.phrases import sentence
 from topologies.spec.tables.question import QuestionSettings
 from topologies.studies.questions.findings import criterion, deciding_names
 from topologies.studies.questions.plan import AS_WRITTEN
-from topologies.studies.questions.wording import Cases, Line, joined, sections, sentence
+from topologies.studies.questions.wording import Cases, Line, joined, sections
 
 _DELIVERY = ("scheduled_ratio", "reason")
 _EXPLAINED = {

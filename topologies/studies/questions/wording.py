@@ -16,7 +16,7 @@ from typing import Literal, NamedTuple
 from topologies.ranking.contenders import Contender, Criterion
 from topologies.ranking.elimination import Standing
 from topologies.reporting.answer.main_reasons import main_limit
-from topologies.reporting.answer.phrases import listed, span
+from topologies.reporting.answer.phrases import listed, sentence, span
 from topologies.spec.tables.question import CASES_MAX, QuestionSettings
 from topologies.statistics.differences import points
 from topologies.studies.questions import findings
@@ -116,14 +116,6 @@ def values(choices: Sequence[Contender], figure: Criterion, among: Sequence[Cont
 
 def joined(names: Sequence[str]) -> str:
     return listed(names, CASES_MAX)
-
-
-def sentence(clause: str) -> str:
-    """Make a clause a sentence. The name of a figure, such as `stored_twice`, keeps its spelling."""
-    first_word, _, _ = clause.partition(" ")
-    if "_" in first_word:
-        return f"{clause}."
-    return f"{clause[:1].upper()}{clause[1:]}."
 
 
 def wrapped(text: str, width: int) -> list[str]:
