@@ -160,7 +160,7 @@ def _run_sql(
 
     of_codes = check_query_codes(plan.tables, usage, reads_source=needs_source, reads_readings=needs_readings)
     announce("loading the data")
-    outcome = Outcome("sql", Result((), 0.0, ()), from_files=True, inputs=plan.paths)
+    outcome = Outcome("sql", Result((), 0.0, ()), inputs=plan.paths)
     with open_database(zone) as (database, folder):
         if needs_source and not paths:
             outcome = run(export, "birdhouse", plan, at=at)

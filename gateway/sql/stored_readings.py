@@ -79,7 +79,7 @@ def fill_units(database: Any, usage: QueryUsage) -> None:
 def _wants_kinds(usage: QueryUsage, table: ImportedTable) -> bool:
     """Whether a query reads an event log by kind, so that its events must be split into readings.
 
-    A query that names the log's own columns gets whole events, as in release 0.3.0.
+    A query that names the log's own columns gets whole events.
     """
     if not table.event_kinds or not usage.refers_to("kind") or EVENT_KIND in usage.strings:
         return False

@@ -118,7 +118,7 @@ def _described(name: str, tables: list[ImportedTable]) -> str:
 
 
 def _asks_for_records(usage: QueryUsage, table: ImportedTable) -> bool:
-    """Whether a query uses the names of stored records instead of the file's, as queries for 0.3.0 do."""
+    """Whether a query uses the names of stored records instead of the file's."""
     columns = {f"{name}_1" for name in _ADDED}
     if table.layout.shape == "readings":
         columns |= {"kind", *VALUE_FIELDS}

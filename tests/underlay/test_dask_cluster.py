@@ -8,8 +8,8 @@ import sys
 import pytest
 from distributed import Client
 
-from gateway.mapreduce.executors.on_dask import run_on_dask
 from gateway.mapreduce.jobs import ready_made
+from tests.gateway.mapreduce.dask_runs import run_on_dask
 from topologies.running.parallel import dask_workers
 from underlay.errors import BirdhouseError
 from underlay.support.dask_cluster import DaskCluster

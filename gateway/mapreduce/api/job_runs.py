@@ -63,7 +63,6 @@ class Outcome(msgspec.Struct, frozen=True):
     result: Result
     state: JobState | None = None
     diagnostics: tuple[Diagnostic, ...] = ()
-    from_files: bool = False
     source: JobSource | None = None
     inputs: tuple[Path, ...] = ()
     columns: str = ""
@@ -267,7 +266,6 @@ def outcome_of(
         result,
         state,
         diagnostics=diagnose(source, plan, result, stored=stored),
-        from_files=bool(plan.paths),
         source=source,
         inputs=plan.paths,
         columns=summary(layouts_as_read(source, plan.tables), wanted=expected_input(source).wanted),

@@ -56,29 +56,16 @@ from underlay.support.dask_cluster import ClusterFailed, dask_cluster
 T = TypeVar("T")
 
 
-def run_on_dask(
-    source: JobSource,
-    paths: Inputs,
-    *,
-    scheduler: str = "",
-    workers: int = 2,
-    split_bytes: int = SPLIT_BYTES,
-) -> Result:
-    """Run a job over files. Raises JobFailed.
+@contextmanager
+def dask_executor(
+    inputs: Inputs, scheduler: str, workers: int, split_bytes: int = SPLIT_BYTES
+) -> Iterator[DaskExecutor]:
+    """Connect for one job. Within the block, the workers read the files for detection. Raises JobFailed.
 
     Args:
         scheduler: an address such as `tcp://10.0.0.1:8786`. If empty, a temporary local cluster is used.
         workers: the number of single-threaded workers in the local cluster.
     """
-    with dask_executor(paths, scheduler, workers, split_bytes) as executor:
-        return executor.run(source, executor.plan(source, paths))
-
-
-@contextmanager
-def dask_executor(
-    inputs: Inputs, scheduler: str, workers: int, split_bytes: int = SPLIT_BYTES
-) -> Iterator[DaskExecutor]:
-    """Connect for one job. Within the block, the workers read the files for detection. Raises JobFailed."""
     names = inputs.paths if isinstance(inputs, InputPlan) else inputs
     modules = [__name__]
     if any(isinstance(input_path(name), S3Path) for name in names):

@@ -11,7 +11,7 @@ from gateway.mapreduce.output.copies import COUNT_ALL, COUNT_ONCE
 from gateway.sql.job_sql import run_sql
 from gateway.tables.ambiguity import Ambiguous
 from gateway.tables.checking.time_spans import span_of
-from gateway.tables.series import layout_of
+from tests.gateway.tables.layouts import layout_of
 from tests.gateway.tables.workbooks import csv_file, day_file, table
 from tests.launcher import invoke
 

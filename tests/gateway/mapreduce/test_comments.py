@@ -119,7 +119,7 @@ def test_sql_comments_change_nothing(query, warnings, seed, tmp_path):
 
 @pytest.mark.parametrize("query", ["select 1 -- readings", "select 1 as readings", "select 'no readings'"])
 def test_a_query_without_the_table_needs_no_gateway(query):
-    assert job_sql.run_sql(query, [], TableOptions(), at="nowhere").from_files
+    assert job_sql.run_sql(query, [], TableOptions(), at="nowhere").result.table().rows
 
 
 @pytest.mark.parametrize(

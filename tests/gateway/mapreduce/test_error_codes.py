@@ -19,9 +19,9 @@ from gateway.tables.checking.profile import SENTINELS
 from gateway.tables.options import TableOptions
 from gateway.tables.schema_saving import common_schema
 from gateway.tables.selection import layouts_for
-from gateway.tables.series import layout_of
 from tests.gateway.imports.client.list_store import Store, answer, written
 from tests.gateway.mapreduce.scene import IMPORT
+from tests.gateway.tables.layouts import layout_of
 from underlay.errors import InputError
 
 pytestmark = pytest.mark.integration

@@ -5,7 +5,7 @@ import pytest
 from gateway.mapreduce.api import job_runs
 from gateway.mapreduce.executors.local import run_local
 from gateway.tables.options import TableOptions
-from gateway.tables.series import layout_of
+from tests.gateway.tables.layouts import layout_of
 
 pytestmark = pytest.mark.integration
 

@@ -14,8 +14,8 @@ from edge.sensors.datasets import STATIONS, weather
 from gateway.mapreduce import JobFailed, JobSource
 from gateway.mapreduce.data import keys
 from gateway.mapreduce.executors.local import run_local
-from gateway.mapreduce.executors.on_dask import run_on_dask
 from gateway.mapreduce.jobs import about, names, ready_made
+from tests.gateway.mapreduce.dask_runs import run_on_dask
 from tests.gateway.mapreduce.scene import BY_KIND, HOURLY, IMPORT
 from underlay.support.pool import dask_client
 

@@ -15,8 +15,8 @@ from gateway.tables.opening.blocks import blocks
 from gateway.tables.options import TableOptions
 from gateway.tables.parsing.rows import Reading, readings
 from gateway.tables.schema_saving import common_schema, for_later_files
-from gateway.tables.series import layout_of
 from tests.gateway.imports.client.pipeline import read_and_sort
+from tests.gateway.tables.layouts import layout_of
 
 pytestmark = pytest.mark.integration
 

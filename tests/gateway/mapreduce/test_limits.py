@@ -9,9 +9,9 @@ import pytest
 from distributed import LocalCluster
 
 from gateway.mapreduce import JobFailed, JobSource
-from gateway.mapreduce.executors import on_dask
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.inputs.splits import FileSplit, InputPlan
+from tests.gateway.mapreduce.dask_runs import run_on_dask
 from tests.gateway.mapreduce.scene import HOURLY, IMPORT
 from underlay.support.pool import LOCAL_SCHEDULER
 
@@ -29,7 +29,7 @@ def dask(tmp_path_factory):
         host="127.0.0.1",
         local_directory=folder,
     ) as cluster:
-        yield partial(on_dask.run_on_dask, scheduler=cluster.scheduler_address)
+        yield partial(run_on_dask, scheduler=cluster.scheduler_address)
 
 
 @pytest.mark.parametrize(

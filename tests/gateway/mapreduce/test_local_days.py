@@ -15,7 +15,7 @@ from gateway.tables.ambiguity import Ambiguous
 from gateway.tables.detecting.time_zones import zones_in
 from gateway.tables.options import TableOptions
 from gateway.tables.schema_saving import common_schema
-from gateway.tables.series import layout_of
+from tests.gateway.tables.layouts import layout_of
 
 pytestmark = pytest.mark.smoke
 

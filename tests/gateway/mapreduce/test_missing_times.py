@@ -4,8 +4,8 @@ import pytest
 
 from gateway.mapreduce.compute import input_size
 from gateway.tables.options import TableOptions
-from gateway.tables.series import layout_of
 from tests.gateway.mapreduce.table_jobs import run, totals
+from tests.gateway.tables.layouts import layout_of
 from underlay.errors import InputError
 
 pytestmark = pytest.mark.integration

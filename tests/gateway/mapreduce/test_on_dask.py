@@ -11,10 +11,10 @@ from gateway.mapreduce.api import job_runs
 from gateway.mapreduce.duplicates import comparison
 from gateway.mapreduce.executors import dask_findings, dask_reduce, dask_workspace
 from gateway.mapreduce.executors.local import run_local
-from gateway.mapreduce.executors.on_dask import run_on_dask
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.loading.job_loading import load
 from gateway.tables.opening import containers
+from tests.gateway.mapreduce.dask_runs import run_on_dask
 from tests.gateway.mapreduce.scene import IMPORT
 from underlay.support.pool import dask_client
 

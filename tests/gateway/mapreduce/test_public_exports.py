@@ -6,7 +6,8 @@ from birdhouse import query
 from gateway.tables.columns.views import Wanted, view
 from gateway.tables.options import TableOptions
 from gateway.tables.selection import layouts_for
-from gateway.tables.series import layout_of, summary
+from gateway.tables.series import summary
+from tests.gateway.tables.layouts import layout_of
 
 
 def table(folder, *lines):

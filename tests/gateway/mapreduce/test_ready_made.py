@@ -10,11 +10,11 @@ from gateway.mapreduce import First, Last
 from gateway.mapreduce.compute.files import records_of_file
 from gateway.mapreduce.data.errors import JobFailed
 from gateway.mapreduce.executors.local import run_local
-from gateway.mapreduce.executors.on_dask import run_on_dask
 from gateway.mapreduce.inputs.splits import ExpectedInput, Selection, split_files
 from gateway.mapreduce.jobs import names, ready_made
 from gateway.mapreduce.model.job import with_table
 from gateway.tables.options import TableOptions
+from tests.gateway.mapreduce.dask_runs import run_on_dask
 from underlay.support.pool import LOCAL_SCHEDULER
 
 pytestmark = pytest.mark.integration

@@ -11,13 +11,13 @@ import pytest
 
 from gateway.mapreduce.api import job_runs
 from gateway.mapreduce.executors.local import run_local
-from gateway.mapreduce.executors.on_dask import run_on_dask
 from gateway.mapreduce.inputs.splits import plan_inputs
 from gateway.mapreduce.jobs import ready_made
 from gateway.sql import job_sql
 from gateway.tables.opening import s3
 from gateway.tables.opening.locations import input_files
 from gateway.tables.options import TableOptions
+from tests.gateway.mapreduce.dask_runs import run_on_dask
 from tests.s3_server import KEY_ID, SECRET, Meter, s3_server
 from underlay.errors import InputError
 from underlay.support.pool import dask_client

@@ -10,7 +10,7 @@ import pytest
 from gateway.mapreduce import JobSource
 from gateway.mapreduce.engine.coordinator import CoordinatorConfig
 from gateway.mapreduce.executors.local import run_local
-from gateway.mapreduce.executors.on_dask import run_on_dask
+from tests.gateway.mapreduce.dask_runs import run_on_dask
 from tests.gateway.mapreduce.scene import IMPORT, Scene
 from underlay.faults import Crash
 

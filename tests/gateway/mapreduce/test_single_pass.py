@@ -9,7 +9,7 @@ from gateway.tables.checking import code_verdicts
 from gateway.tables.checking.code_verdicts import with_codes
 from gateway.tables.detecting.time_zones import zones_in
 from gateway.tables.options import TableOptions
-from gateway.tables.series import layout_of
+from tests.gateway.tables.layouts import layout_of
 
 pytestmark = pytest.mark.integration
 

@@ -9,11 +9,11 @@ from edge.sensors.datasets import Measurement
 from gateway.delivery.destinations.columnar import ColumnarFolder
 from gateway.mapreduce.api import job_runs
 from gateway.mapreduce.executors.local import run_local
-from gateway.mapreduce.executors.on_dask import run_on_dask
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.model.job import with_table
 from gateway.sql import job_sql
 from gateway.tables.options import TableOptions
+from tests.gateway.mapreduce.dask_runs import run_on_dask
 from tests.gateway.mapreduce.scene import Scene
 from tests.gateway.tables.diagnosed import text_of
 from tests.gateway.tables.forms import PLAIN, RIGHT, json_list, parquet, workbook

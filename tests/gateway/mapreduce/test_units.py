@@ -18,10 +18,10 @@ from gateway.mapreduce.api.job_runs import run
 from gateway.mapreduce.compute import key_watch
 from gateway.mapreduce.engine.worker import WorkerConfig
 from gateway.mapreduce.executors.local import run_local
-from gateway.mapreduce.executors.on_dask import run_on_dask
 from gateway.mapreduce.jobs import ready_made
 from gateway.sql.job_sql import run_sql
 from gateway.tables.options import TableOptions
+from tests.gateway.mapreduce.dask_runs import run_on_dask
 from tests.gateway.mapreduce.exports import MAY_S, export
 from tests.gateway.mapreduce.scene import IMPORT, Scene
 from tests.launcher import invoke

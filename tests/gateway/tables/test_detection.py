@@ -16,8 +16,9 @@ from gateway.tables.options import TableOptions
 from gateway.tables.parsing.rows import Reading, readings
 from gateway.tables.parsing.times import day_order
 from gateway.tables.schema_saving import common_schema
-from gateway.tables.series import layout_of, layouts_of
+from gateway.tables.series import layouts_of
 from tests.gateway.tables.forms import T
+from tests.gateway.tables.layouts import layout_of
 from underlay.errors import InputError
 
 DAY_S = 86_400

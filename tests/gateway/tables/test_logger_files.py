@@ -5,7 +5,8 @@ import pytest
 from gateway.tables.options import TableOptions
 from gateway.tables.parsing.times import time_parser
 from gateway.tables.schema_saving import common_schema
-from gateway.tables.series import layout_of, layouts_of
+from gateway.tables.series import layouts_of
+from tests.gateway.tables.layouts import layout_of
 
 OPTIONS = TableOptions()
 

@@ -14,8 +14,8 @@ from gateway.tables.opening.blocks import blocks
 from gateway.tables.options import TableOptions
 from gateway.tables.parsing.rows import Reading, readings
 from gateway.tables.selection import layouts_for
-from gateway.tables.series import layout_of
 from tests.gateway.tables.forms import T
+from tests.gateway.tables.layouts import layout_of
 
 HEADINGS = ["logger,note", "station,sensor", "site,channel", "device,lage", "ort,id", "site,species"]
 JOBS = [

@@ -59,7 +59,7 @@ class Store:
             )
         facts = Facts(suspect_series=series.warnings())
         result = Result((), 0.0, (Path("part").read_bytes(),), facts=facts)
-        return Outcome("sql", result, diagnostics=tuple(task_diagnostics(result)), from_files=False)
+        return Outcome("sql", result, diagnostics=tuple(task_diagnostics(result)))
 
     def job(self, source):
         return rows_of(self.result(source))

@@ -16,9 +16,9 @@ from gateway.tables.ambiguity import Ambiguous
 from gateway.tables.columns.headings import kind_and_unit
 from gateway.tables.options import TableOptions
 from gateway.tables.schema_saving import common_schema
-from gateway.tables.series import layout_of
 from tests.gateway.imports.client.list_store import Store
 from tests.gateway.mapreduce.scene import IMPORT
+from tests.gateway.tables.layouts import layout_of
 from underlay.errors import InputError
 
 pytestmark = pytest.mark.integration

@@ -14,8 +14,8 @@ from gateway.imports.client.checking import InputFiles
 from gateway.imports.client.history import list_imports, undo_import
 from gateway.tables.ambiguity import Ambiguous
 from gateway.tables.columns import roles
-from gateway.tables.series import layout_of
 from tests.gateway.service.served import served
+from tests.gateway.tables.layouts import layout_of
 from tests.launcher import invoke
 from underlay.security.credentials import Role, token_file
 

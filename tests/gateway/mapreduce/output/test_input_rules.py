@@ -20,8 +20,8 @@ from gateway.mapreduce.model.job import with_table
 from gateway.mapreduce.output.diagnosis import diagnose
 from gateway.tables.options import TableOptions
 from gateway.tables.schema_saving import schemas_of
-from gateway.tables.series import layout_of
 from tests.gateway.mapreduce.scene import IMPORT, Scene, observations
+from tests.gateway.tables.layouts import layout_of
 from underlay.errors import InputError
 
 pytestmark = pytest.mark.integration
