@@ -8,8 +8,8 @@ Modules whose names end in `tables` print results.
 - How does an error become a message and an exit code? `group`. How are warnings printed? `diagnostics`
 - Which hint does an unknown command or flag get? `usage_hints`
 - How does an installation get the examples? `examples`
-- Why does a command start quickly, survive a closed pipe, and leave no files of root? `startup`, `pipes`,
-  `sudo`
+- Why does a command start quickly, survive a closed pipe, and leave no files of root? `startup` and
+  `conversion`, `pipes`, `sudo`
 
 Exit codes: 0 success, 1 the run failed, 2 invalid input, 3 an unmet expectation or a warning with `--strict`,
 130 interrupted.

@@ -16,9 +16,9 @@ from typer.core import TyperCommand, TyperGroup
 
 from birdhouse.cli import usage_hints
 from birdhouse.cli.choices import with_commands
+from birdhouse.cli.conversion import convert_plain_values
 from birdhouse.cli.examples import suggest_copying
 from birdhouse.cli.pipes import outliving_readers
-from birdhouse.cli.startup import loading
 from gateway.tables.ambiguity import Ambiguous
 from underlay.errors import BirdhouseError, InputError
 from underlay.support.packages import explaining_imports
@@ -60,10 +60,13 @@ class Commands(TyperGroup):
         _hide_types(self.get_params(ctx))
         super().format_help(ctx, formatter)
 
+    def make_parser(self, ctx: Any) -> Any:
+        convert_plain_values(self.get_params(ctx))
+        return super().make_parser(ctx)
+
     def make_context(self, *arguments: Any, **options: Any) -> Any:
         try:
-            with loading():  # Typer imports Pydantic to convert the first option
-                return super().make_context(*arguments, **options)
+            return super().make_context(*arguments, **options)
         except typer.TyperException as error:
             raise _usage_error(error) from error
 
@@ -110,6 +113,7 @@ def _make_parser(ctx: Any) -> Any:
 
     That is no error, because scripts override an option by repeating it.
     """
+    convert_plain_values(ctx.command.get_params(ctx))
     parser = type(ctx.command).make_parser(ctx.command, ctx)
     parse = parser.parse_args
 
