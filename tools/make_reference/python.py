@@ -169,7 +169,11 @@ def _field(name: str, statement: ast.AnnAssign, docstring: str, kind: type) -> I
 
 
 def _signature(name: str, function: Function) -> str:
-    arguments = copy.deepcopy(function.args)
+    function = copy.deepcopy(function)
+    arguments = function.args
+    function.returns = _unquoted(function.returns)
+    for argument in (*arguments.posonlyargs, *arguments.args, *arguments.kwonlyargs):
+        argument.annotation = _unquoted(argument.annotation)
     first = arguments.posonlyargs or arguments.args
     if first and first[0].arg in ("self", "cls"):
         del first[0]
@@ -180,6 +184,13 @@ def _signature(name: str, function: Function) -> str:
     if len(line) <= _LINE_LENGTH:
         return line
     return "\n".join([start, *(f"    {parameter}," for parameter in parameters), end])
+
+
+def _unquoted(annotation: ast.expr | None) -> ast.expr | None:
+    """Remove the quotes of a forward reference."""
+    if isinstance(annotation, ast.Constant) and isinstance(annotation.value, str):
+        return ast.parse(annotation.value, mode="eval").body
+    return annotation
 
 
 def _split(parameters: str) -> Iterator[str]:
