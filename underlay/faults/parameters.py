@@ -1,18 +1,14 @@
-"""Derives from the classes of `kinds` the keys that specs, commands and the HTTP API accept.
-
-It also checks those classes for mistakes.
-"""
+"""Derives from the classes of `kinds` the keys that specs, commands and the HTTP API accept."""
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable
 from typing import Annotated, Any, NamedTuple, TypeVar, cast, get_args, get_type_hints
 
 import msgspec
 
-from underlay.faults.catalogue import KINDS, inverse_of
-from underlay.faults.verb import Fault, Key
+from underlay.faults.catalogue import KINDS
+from underlay.faults.verb import Key
 
 _S = TypeVar("_S", bound=type[msgspec.Struct])
 _LIMITS = {"ge": "at least", "gt": "above", "le": "at most", "lt": "below"}
@@ -81,29 +77,3 @@ def with_parameters(*, bounded: bool) -> Callable[[_S], _S]:
         return cast("_S", subclass)
 
     return extended
-
-
-def flaw_of(kind: type[Fault]) -> str:
-    """Describe a mistake in a fault class that would otherwise go unnoticed; empty if there is none."""
-    required = [field.name for field in msgspec.structs.fields(kind) if field.required]
-    placeholders = re.findall("{(.*?)}", kind.clause)
-    if any(name not in ("", "service") for name in placeholders):
-        return "its clause may contain only {}"
-    if kind.graded and any(name in PARAMETERS for name in required):
-        return "it is graded, so each parameter needs a default that means no fault"
-    if kind.cuts:
-        ends = ("heal", "link-up") if kind.takes == "between" else ("heal",)
-        if kind.ended_by in ends:
-            return ""
-        return 'it cuts, so it needs ended_by = "heal"'
-    if kind.ended_by:
-        # Build a sample fault, with the names of its fields as their values.
-        sample = kind(*required)
-        ending = inverse_of(sample)
-        if ending is None or not set(sample.effects(None)).issubset(ending.effects(None)):
-            return f"{kind.ended_by} does not take its effect away; set graded = True instead of ended_by"
-    return ""
-
-
-for _name, _kind in KINDS.items():
-    assert not flaw_of(_kind), f"{_name}: {flaw_of(_kind)}"

@@ -20,7 +20,8 @@ from underlay.faults import (
     TimedFault,
     cut_edges,
 )
-from underlay.faults.parameters import flaw_of
+from underlay.faults.catalogue import inverse_of
+from underlay.faults.parameters import PARAMETERS
 from underlay.faults.verb import LinkFault
 from underlay.links.link import LinkSpec
 
@@ -81,6 +82,33 @@ def test_every_fault_is_carried_out_on_both_fabrics(fabric):
     words = set(re.findall(r"[\w-]+", " ".join(path.read_text(encoding="utf-8") for path in files)))
     faults = {name: kind for name, kind in KINDS.items() if kind.clause and not kind.cuts}
     assert [name for name, kind in faults.items() if not words & {name, kind.__name__}] == []
+
+
+def flaw_of(kind):
+    """Describe a mistake in a fault class that would otherwise go unnoticed; empty if there is none."""
+    required = [field.name for field in msgspec.structs.fields(kind) if field.required]
+    placeholders = re.findall("{(.*?)}", kind.clause)
+    if any(name not in ("", "service") for name in placeholders):
+        return "its clause may contain only {}"
+    if kind.graded and any(name in PARAMETERS for name in required):
+        return "it is graded, so each parameter needs a default that means no fault"
+    if kind.cuts:
+        ends = ("heal", "link-up") if kind.takes == "between" else ("heal",)
+        if kind.ended_by in ends:
+            return ""
+        return 'it cuts, so it needs ended_by = "heal"'
+    if kind.ended_by:
+        # Build a sample fault, with the names of its fields as their values.
+        sample = kind(*required)
+        ending = inverse_of(sample)
+        if ending is None or not set(sample.effects(None)).issubset(ending.effects(None)):
+            return f"{kind.ended_by} does not take its effect away; set graded = True instead of ended_by"
+    return ""
+
+
+@pytest.mark.parametrize("name", KINDS)
+def test_no_kind_has_a_flaw(name):
+    assert flaw_of(KINDS[name]) == ""
 
 
 @pytest.mark.parametrize(
