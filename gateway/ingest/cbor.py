@@ -19,7 +19,7 @@ from gateway.observations.formats.batches import check_list
 from gateway.observations.formats.documents import BATCH_MAX, check_fields, check_length, parse_message
 from gateway.observations.formats.malformed import Malformed
 from gateway.observations.formats.senml import CBOR_GROWTH_MAX, INVALID_CBOR
-from gateway.observations.formats.source import MESSAGE_BYTES_MAX
+from gateway.observations.formats.source_reader import MESSAGE_BYTES_MAX
 
 CONTENT_FORMAT = 60
 MEDIA_TYPE = "application/cbor"

@@ -38,8 +38,8 @@ from gateway.delivery.destinations.topics import paho_client
 from gateway.ingest.ignored import forward_ignored
 from gateway.ingest.precedence import FailureDetector, preference, shard_of
 from gateway.messages import NODE
-from gateway.observations.formats.decoder import Decoder, subscriptions
-from gateway.observations.formats.source import Source
+from gateway.observations.formats.decoder import Decoder
+from gateway.observations.formats.source import Source, subscriptions
 from underlay.messages import Message, Protocol
 from underlay.node import Address, Context, Node, Timer, address, device_of
 from underlay.plan import Binding, BindingPlan, DevicePlan, NodePlan

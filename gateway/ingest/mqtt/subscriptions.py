@@ -40,9 +40,8 @@ from edge.mqtt.messages import (
     topic_matches,
 )
 from edge.star.topics import FILTER
-from gateway.observations.formats.decoder import MALFORMED_TOPICS, subscriptions
 from gateway.observations.formats.filters import disjoint, filters_matching, overlap, without_covered
-from gateway.observations.formats.source import Source
+from gateway.observations.formats.source import MALFORMED_TOPICS, Source, subscriptions
 from underlay.node import Context
 from underlay.support.bounded import BoundedMap
 

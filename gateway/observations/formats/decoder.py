@@ -34,7 +34,6 @@ from gateway.observations.formats.documents import (
     parse_message,
 )
 from gateway.observations.formats.exif import exif_time
-from gateway.observations.formats.filters import disjoint
 from gateway.observations.formats.forms import numbers_in, parse_form
 from gateway.observations.formats.full_kinds import note_kind
 from gateway.observations.formats.last_contact import LastContacts
@@ -42,9 +41,9 @@ from gateway.observations.formats.malformed import Malformed
 from gateway.observations.formats.objects import ObjectReader
 from gateway.observations.formats.reading import Reading, check_series, device_name, kind_name
 from gateway.observations.formats.senml import ABSOLUTE_S_MIN, parse_cbor, read_pack
-from gateway.observations.formats.source import Source, is_json, repeats_setting
+from gateway.observations.formats.source import ARRIVAL, MALFORMED_TOPICS, Source, repeats_setting
+from gateway.observations.formats.source_reader import SourceReader, is_json
 from gateway.observations.formats.timestamps import (
-    ARRIVAL,
     UnplacedTime,
 )
 from gateway.observations.formats.values import stated_time
@@ -61,8 +60,6 @@ MSGPACK = "application/msgpack"
 SENML_JSON = "application/senml+json"
 SENML_CBOR = "application/senml+cbor"
 MEDIA_TYPES = (JSON, MSGPACK, SENML_JSON, SENML_CBOR)
-MALFORMED_TOPICS = ("birdhouse", "birdhouse/+", "birdhouse/+/+/+/#")
-"""Topics under `birdhouse` with the wrong number of levels. `birdhouse/#` would overlap `FILTER`."""
 CAPTURED_AT = "captured_at"
 """The parameter of a request that has a photograph's time."""
 
@@ -83,11 +80,6 @@ _LABELS_MAX = 8
 _LABEL_LETTERS_MAX = 128
 _VARIES = object()
 _ABSENT = "(absent)"
-
-
-def subscriptions(sources: Sequence[Source], extra: Sequence[str] = ()) -> tuple[str, ...]:
-    """A gateway's topic filters. `FILTER` is last, so that all are active once a birdhouse is heard."""
-    return disjoint([*(source.filter for source in sources), *extra, FILTER])
 
 
 class Decoder:
@@ -132,7 +124,7 @@ class Decoder:
     def is_repeat(self, topic: str, body: bytes) -> bool:
         """Whether a message is a copy of one field of a JSON object that was read already."""
         return not body.startswith((b"{", JPEG_START)) and (
-            self._source_of(topic).copied_topic(topic) in self._object_topics
+            SourceReader(self._source_of(topic)).copied_topic(topic) in self._object_topics
         )
 
     def by_media_type(self, media_type: str, body: bytes, now: float, unix_now: float) -> list[Observation]:
@@ -178,7 +170,7 @@ class Decoder:
         if topic_matches(FILTER, topic) or not self.reads(topic):
             return ()
         gaps = []
-        for reading in self._source_of(topic).nulls(topic, body, unix_now):
+        for reading in SourceReader(self._source_of(topic)).nulls(topic, body, unix_now):
             series = ObservationId(device_name(reading.device), UNNUMBERED)
             time_s = unix_now if reading.unix_s is None else reading.unix_s
             gaps.append(Observation(series, kind_name(reading.kind), time_s, time_s, GAP_PAYLOAD))
@@ -204,7 +196,9 @@ class Decoder:
         if topic_matches(FILTER, topic):
             _, device, kind = topic.split("/")
             return [Reading(device, kind, jpeg)]
-        return self._source_of(topic).read(topic, jpeg, unix_now=0.0) if self.reads(topic) else []
+        return (
+            SourceReader(self._source_of(topic)).read(topic, jpeg, unix_now=0.0) if self.reads(topic) else []
+        )
 
     def _repeatable(self, event: Observation, unix_now: float) -> Observation:
         """Mark an event as `Repeatable`, so that equal events with the same time are all stored.
@@ -231,8 +225,9 @@ class Decoder:
             if topic_matches(source.filter, topic):
                 if self.is_repeat(topic, body):
                     return []
-                readings = source.read(topic, body, unix_now)
-                if readings and source.copied_topic(topic):
+                reader = SourceReader(source)
+                readings = reader.read(topic, body, unix_now)
+                if readings and reader.copied_topic(topic):
                     self._object_topics.put(topic, None)
                 return self._observations(readings, now, unix_now)
         if self._own_topics.fullmatch(topic):

@@ -43,16 +43,12 @@ _BARE_VALUE: Path = ()
 class Dialect:
     """Plain JSON, in which every field is a reading. The other dialects override what differs."""
 
-    topic = ""
-    """The topic filter of a sender with default settings."""
     time = ""
     """The field with the time of the readings."""
     local_time = False
     """Whether a time without a zone is the sender's local time instead of UTC."""
     time_is_last_contact = False
     """Whether `time` says when the device was last heard, so that a later change can have the same time."""
-    device_wildcard = 0
-    """The index of the topic's wildcard that names the device."""
 
     def repaired(self, body: bytes) -> bytes:
         """Correct a sender's known mistakes in JSON."""
@@ -60,10 +56,6 @@ class Dialect:
 
     def is_text(self, kind: str) -> bool:
         """Whether a kind's text stays text, even if it looks like a number or a state."""
-        return False
-
-    def ignores(self, topic: str) -> bool:
-        """Whether the topic carries commands or status instead of readings."""
         return False
 
     def unit(self, path: Path, fields: Fields) -> str:
@@ -131,7 +123,6 @@ class Dialect:
 class Tasmota(Dialect):
     """`{"Time": ..., "AM2301": {"Temperature": 21.5, "Humidity": 40}, "TempUnit": "C"}`."""
 
-    topic = "tele/+/SENSOR"
     time = "Time"
     local_time = True
 
@@ -200,12 +191,8 @@ class Tasmota(Dialect):
 class Zigbee2Mqtt(Dialect):
     """`{"temperature": 21.5, "occupancy": true}` under a friendly name, which may contain slashes."""
 
-    topic = "zigbee2mqtt/#"
     time = "last_seen"
     time_is_last_contact = True
-
-    def ignores(self, topic: str) -> bool:
-        return bool(_ZIGBEE2MQTT_IGNORED.search(topic))
 
     def is_text(self, kind: str) -> bool:
         return kind == "action" or kind.endswith("_mode")
@@ -227,9 +214,6 @@ class Zigbee2Mqtt(Dialect):
 
 class HomeAssistant(Dialect):
     """A bare state or a JSON object under `<base>/<domain>/<entity>/state`."""
-
-    topic = "homeassistant/+/+/state"
-    device_wildcard = -1
 
     def repaired(self, body: bytes) -> bytes:
         try:
@@ -267,10 +251,7 @@ class HomeAssistant(Dialect):
 class LoRaWan(Dialect):
     """An uplink from a network server. The readings are what its payload formatter has decoded."""
 
-    device_wildcard = -1
-
-    def __init__(self, topic: str, platform: Platform) -> None:
-        self.topic = topic
+    def __init__(self, platform: Platform) -> None:
         self.time = platform.time
         self._inside = tuple(platform.readings.rstrip(".").split("."))
 
@@ -319,8 +300,8 @@ DIALECTS = {
     "tasmota": Tasmota(),
     "zigbee2mqtt": Zigbee2Mqtt(),
     "home-assistant": HomeAssistant(),
-    "the-things-network": LoRaWan("v3/+/devices/+/up", THE_THINGS_NETWORK),
-    "chirpstack": LoRaWan("application/+/device/+/event/up", CHIRPSTACK),
+    "the-things-network": LoRaWan(THE_THINGS_NETWORK),
+    "chirpstack": LoRaWan(CHIRPSTACK),
 }
 
 
@@ -355,11 +336,6 @@ def _require_object(fields: Fields, sender: str, hint: str = "") -> None:
 
 
 _TASMOTA_LABELS = ("Id", "Endpoint", "Device", "Node", "Epoch")
-_ZIGBEE2MQTT_IGNORED = re.compile(
-    r"^[^/]+/bridge/|/(set|get)(/|$)|/availability$|/bridge/(state|info|devices|groups|definitions|converters"
-    r"|extensions|logging|log|config|event|health|request|response)(/|$)"
-)
-"""The base topic may have several levels, and a friendly name may contain `bridge`."""
 _TASMOTA_UNITS = {"Humidity": "%RH", "Illuminance": "lx", "CarbonDioxide": "ppm", "BatteryPercentage": "%"}
 _ENERGY_UNITS = {
     **dict.fromkeys(("Total", "Yesterday", "Today", "TotalTariff", "ExportActive"), "kWh"),

@@ -26,9 +26,9 @@ from gateway.observations.formats.documents import check_length
 from gateway.observations.formats.forms import credentials_in, numbers_in
 from gateway.observations.formats.malformed import Malformed
 from gateway.observations.formats.reading import Reading
-from gateway.observations.formats.source import Source, missing_field
+from gateway.observations.formats.source import ARRIVAL, Source
+from gateway.observations.formats.source_reader import missing_field
 from gateway.observations.formats.timestamps import (
-    ARRIVAL,
     Timestamp,
     check_is_current,
     has_date,

@@ -9,12 +9,11 @@ from typing import Any, NamedTuple
 
 from gateway.meaning import key_of
 from gateway.observations.formats.malformed import Malformed
+from gateway.observations.formats.source import ARRIVAL
 from gateway.observations.formats.values import is_time_name, scalar, time_rank, times_in, unix_s_of, zoned_s
 from gateway.observations.times import UNIX_S_MIN
 from gateway.times import parse_iso, zone_of
 
-ARRIVAL = "arrival"
-"""As a source's `time`, this dates every reading by its arrival."""
 DAY_S = 86_400
 _TIME_OF_DAY = re.compile(r"\d[T ]\d\d")
 _YEAR = re.compile(r"(?<![\d.:])20\d\d(?=[-/.]\d)|(?<=[-/. ])(?<!:\d\d\.)20\d\d(?!\d)|^20\d\d(?=\d{4}T)")

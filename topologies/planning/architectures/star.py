@@ -31,8 +31,7 @@ from edge.viewers.star import StarViewers, SubscribedViewers
 from gateway.delivery.destinations.topics import paho_client
 from gateway.delivery.routing.targets import Topic
 from gateway.ingest.precedence import preference
-from gateway.observations.formats.decoder import MALFORMED_TOPICS, Decoder, subscriptions
-from gateway.observations.formats.source import Source
+from gateway.observations.formats.source import MALFORMED_TOPICS, Source, subscriptions
 from topologies.planning.architectures import Deployment
 from topologies.planning.architectures.star_clients import Clients, identifier_of
 from topologies.planning.experiment import Experiment
@@ -87,7 +86,7 @@ def deploy(experiment: Experiment) -> Deployment:
             node = experiment.node(partial(gateway_client, config))
         elif experiment.unending and device == experiment.topology.sink:
             # Users publish numbers and JSON to a live network, whether or not it has a gateway.
-            node = experiment.node(partial(_sink_client, config))
+            node = experiment.node(partial(_gateway_client, config, (), "", live=False))
         else:
             node = experiment.node(partial(Star, config))
         devices[device] = DevicePlan(nodes=(node,), bindings=(client,), programs=programs)
@@ -184,16 +183,13 @@ def _own_topics(experiment: Experiment) -> str:
 
 
 def _gateway_client(config: StarConfig, sources: tuple[Source, ...], own_topics: str, *, live: bool) -> Star:
+    from gateway.observations.formats.decoder import Decoder
+
     decoder = Decoder(sources, own_topics)
     if live and config.subscribe and config.subscribe.deliver_to:
         from gateway.ingest.ignored import GatewayStar
 
         return GatewayStar(config, decoder.by_topic, decoder.retained, report_to=config.subscribe.deliver_to)
-    return Star(config, decoder.by_topic, decoder.retained)
-
-
-def _sink_client(config: StarConfig) -> Star:
-    decoder = Decoder()
     return Star(config, decoder.by_topic, decoder.retained)
 
 

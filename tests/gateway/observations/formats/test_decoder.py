@@ -11,10 +11,11 @@ from hypothesis import strategies as st
 
 import birdhouse
 from edge.mqtt.messages import topic_matches
-from gateway.observations.formats.decoder import JSON, MALFORMED_TOPICS, Decoder, subscriptions
+from gateway.observations.formats.decoder import JSON, Decoder
 from gateway.observations.formats.filters import disjoint
 from gateway.observations.formats.malformed import Malformed
 from gateway.observations.formats.reading import device_name, kind_name
+from gateway.observations.formats.source import MALFORMED_TOPICS, subscriptions
 from gateway.observations.validation import KIND, NAME
 from gateway.tables.parsing.cells import GAP_FIELDS
 from tests.gateway.observations.formats.decoding import (
