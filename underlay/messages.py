@@ -3,8 +3,6 @@
 A message is encoded as a msgpack array that starts with an integer tag, so the header is only a few bytes.
 """
 
-from __future__ import annotations
-
 from typing import Any, ClassVar, Literal, Union, cast
 
 import msgspec

@@ -3,8 +3,6 @@
 Only the options that nodes use are modelled. Both fabrics count packets under these class names.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import Literal
 

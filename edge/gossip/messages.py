@@ -5,8 +5,6 @@ observation, numbered by its origin. A small item travels in one Gossip. A large
 tree and fetched in chunks. The field types set limits, and a message that exceeds them fails to decode.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Annotated, NamedTuple
 
@@ -200,7 +198,7 @@ class Receipt(Message, frozen=True, array_like=True, tag=9):
     """The sender suspects that it cannot pass items on."""
 
     @staticmethod
-    def of(serial: int, chunks: Sequence[bytes | None]) -> Receipt:
+    def of(serial: int, chunks: Sequence[bytes | None]) -> "Receipt":
         """The receipt for an incomplete item."""
         first_lacking = chunks.index(None)
         received_bits = 0

@@ -6,8 +6,6 @@ fabric adds TCP's overhead. `connection` stands in for the client's TCP port and
 Source: OASIS MQTT 3.1.1 (`version` 4) and 5.0 (`version` 5), section 3.
 """
 
-from __future__ import annotations
-
 from underlay.encryption import ClientTls
 from underlay.messages import Message, Protocol
 

@@ -1,7 +1,5 @@
 """The messages of roaming. They are datagrams that are repeated periodically, and never acknowledged."""
 
-from __future__ import annotations
-
 from typing import Literal, NamedTuple
 
 from underlay.messages import Message, Protocol

@@ -4,8 +4,6 @@ Pictures that travel on demand are dropped everywhere once a sink has them (`edg
 therefore asks the sink for a newer one than the device has. If the sink fails, the own copy is the answer.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 
 from edge.observation import Observation, Observed

@@ -10,8 +10,6 @@ forwarded because its owner has gone silent, it has waited `hold_s`, or it is th
 peer that misses an observation, or whose report is lost, therefore causes a delay or a duplicate but no loss.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 

@@ -5,8 +5,6 @@
 
 # ruff: noqa: PLC0414 (`X as X` marks a name that others import from here)
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING, Annotated, Any, Literal, get_args
 

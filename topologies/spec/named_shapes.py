@@ -1,7 +1,5 @@
 """The shapes whose devices the user names: network files, `custom` and `plain`."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Sequence
 from fnmatch import fnmatchcase

@@ -3,8 +3,6 @@
 The spec's tables, the schema, the ports and `birdhouse list architectures` all derive from it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Annotated, Any, TypeVar
 

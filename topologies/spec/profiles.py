@@ -1,7 +1,5 @@
 """Link, radio, device and disk profiles. Their figures and sources are in `profile_data/*.toml`."""
 
-from __future__ import annotations
-
 import re
 import tomllib
 from collections.abc import Mapping

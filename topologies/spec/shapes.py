@@ -10,8 +10,6 @@ All shapes but `plain` have the same roles, so any architecture and fault works 
 ['hub', 'relay1', 'relay2', 'cam1', 'cam2', 'cam3', 'cam4', 'sink']
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """The kinds of fault that both fabrics can inject, one class each. `verb` explains how to define one."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping, Sequence
 from typing import TYPE_CHECKING, Annotated, Literal, NamedTuple
@@ -31,7 +29,7 @@ class Restart(DeviceFault, frozen=True, tag="restart"):
 
     no_effect = "the device is running"
 
-    def effects(self, network: Network | None) -> list[Effect]:
+    def effects(self, network: "Network | None") -> list[Effect]:
         return [("crash", self.device), ("fail-disk", self.device)]
 
 
@@ -47,7 +45,7 @@ class Resume(DeviceFault, frozen=True, tag="resume"):
 
     no_effect = "the device is not paused"
 
-    def effects(self, network: Network | None) -> list[Effect]:
+    def effects(self, network: "Network | None") -> list[Effect]:
         return [("pause", self.device)]
 
 
@@ -64,7 +62,7 @@ class LinkUp(LinkFault, frozen=True, tag="link-up"):
 
     no_effect = "the link is not cut"
 
-    def effects(self, network: Network | None) -> list[Effect]:
+    def effects(self, network: "Network | None") -> list[Effect]:
         return [("cut", *hop) for hop in self.hops(network)]
 
 
@@ -109,7 +107,7 @@ class OneWayCut(Fault, frozen=True, tag="one-way-cut"):
     def subject(self) -> str:
         return f"{self.source} → {self.target}"
 
-    def hops(self, network: Network | None) -> list[Pair]:
+    def hops(self, network: "Network | None") -> list[Pair]:
         return [(self.source, self.target)]
 
 
@@ -135,7 +133,7 @@ class Partition(Fault, frozen=True, tag="partition"):
     def parameters(self) -> list[str]:
         return []
 
-    def hops(self, network: Network | None) -> list[Pair]:
+    def hops(self, network: "Network | None") -> list[Pair]:
         if not network:
             return []
         hops: list[Pair] = []
@@ -144,7 +142,7 @@ class Partition(Fault, frozen=True, tag="partition"):
         return hops
 
 
-def cut_edges(partition: Partition, network: Network) -> list[tuple[str, str]]:
+def cut_edges(partition: Partition, network: "Network") -> list[tuple[str, str]]:
     """The neighbouring pairs that `partition` separates.
 
     >>> from underlay.links.link import LinkSpec
@@ -224,7 +222,7 @@ class Recharge(DeviceFault, frozen=True, tag="recharge"):
 
     no_effect = "the battery is not empty"
 
-    def effects(self, network: Network | None) -> list[Effect]:
+    def effects(self, network: "Network | None") -> list[Effect]:
         return [("empty-battery", self.device)]
 
 
@@ -352,7 +350,7 @@ class ServiceFault(DeviceFault, frozen=True):
         ),
     ]
 
-    def effects(self, network: Network | None) -> list[Effect]:
+    def effects(self, network: "Network | None") -> list[Effect]:
         return [("stop-service", self.device, self.service)]
 
 

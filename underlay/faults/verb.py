@@ -10,8 +10,6 @@ from:
 - the class variables and methods of `Fault`, which give its effects, its end and its wording.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import TYPE_CHECKING, ClassVar, NamedTuple
 
@@ -99,14 +97,14 @@ class Fault(msgspec.Struct, frozen=True, tag_field="fault"):
         with_defaults = type(self)(*self.devices)
         return self == with_defaults
 
-    def hops(self, network: Network | None) -> list[Pair]:
+    def hops(self, network: "Network | None") -> list[Pair]:
         """The hops that the verb affects directly. A crash, which affects only a device, has none.
 
         Without a `network`, only the hops that the verb itself names are returned.
         """
         return []
 
-    def effects(self, network: Network | None) -> list[Effect]:
+    def effects(self, network: "Network | None") -> list[Effect]:
         """The effects that a fault causes while it lasts, or that an ending verb removes."""
         if self.cuts:
             hops = self.hops(network)
@@ -147,5 +145,5 @@ class LinkFault(Fault, frozen=True):
     def subject(self) -> str:
         return " – ".join(sorted(self.devices))
 
-    def hops(self, network: Network | None) -> list[Pair]:
+    def hops(self, network: "Network | None") -> list[Pair]:
         return [(self.a, self.b), (self.b, self.a)]

@@ -3,8 +3,6 @@
 Nothing here changes during a run. `underlay.links.link` applies a spec to packets.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from math import inf
 from typing import Annotated, Any, get_args, get_type_hints
@@ -133,7 +131,7 @@ class LinkSpec(msgspec.Struct, frozen=True, cache_hash=True, forbid_unknown_fiel
         values = {name: getattr(self, name) for name in LINK_KEYS}
         return {name: value for name, value in values.items() if value != getattr(_IDEAL, name)}
 
-    def changed(self, given: Mapping[str, Any]) -> LinkSpec:
+    def changed(self, given: Mapping[str, Any]) -> "LinkSpec":
         """A copy with other values, as a spec's table gives them. Raises ValueError."""
         if given.get("fade_s") and given.get("burst_frames", 1.0) > 1.0:
             raise ValueError("set either fade_s or burst_frames, not both")

@@ -1,7 +1,5 @@
 """The destination types of a spec, and their validation."""
 
-from __future__ import annotations
-
 import re
 from posixpath import normpath
 from typing import Annotated

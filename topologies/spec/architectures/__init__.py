@@ -1,7 +1,5 @@
 """The options and variants of star, caching and gossip. `topologies.spec.options` registers them."""
 
-from __future__ import annotations
-
 from typing import Annotated, Any, Self
 
 import msgspec

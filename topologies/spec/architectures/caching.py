@@ -1,7 +1,5 @@
 """The table `[caching]` of a spec."""
 
-from __future__ import annotations
-
 from typing import Annotated, Literal
 
 import msgspec

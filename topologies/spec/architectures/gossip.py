@@ -1,7 +1,5 @@
 """The table `[gossip]` of a spec."""
 
-from __future__ import annotations
-
 from typing import Annotated, Literal, Self
 
 import msgspec

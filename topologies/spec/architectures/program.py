@@ -1,7 +1,5 @@
 """The options of a variant with `of = "program"`. It has no table, because `[[program]]` has that name."""
 
-from __future__ import annotations
-
 import msgspec
 
 from topologies.spec.architectures import Options

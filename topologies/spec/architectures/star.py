@@ -1,7 +1,5 @@
 """The table `[star]` of a spec."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import Annotated, Literal, Self
 

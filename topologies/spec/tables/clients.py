@@ -1,7 +1,5 @@
 """The tables `[[client]]` and `[[change]]` (docs/failures/clients.md)."""
 
-from __future__ import annotations
-
 from typing import Annotated, Literal
 
 import msgspec

@@ -1,7 +1,5 @@
 """The `[expect]` table: conditions on the columns of `summary.csv` (docs/reference/results.md)."""
 
-from __future__ import annotations
-
 import operator
 import re
 from collections.abc import Callable, Collection, Mapping

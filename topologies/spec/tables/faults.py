@@ -1,7 +1,5 @@
 """The tables of a spec that describe failures (docs/failures/failures.md)."""
 
-from __future__ import annotations
-
 from inspect import get_annotations
 from typing import TYPE_CHECKING, Annotated, Literal, cast
 

@@ -1,7 +1,5 @@
 """The `[lifetime]` table of a spec, for `birdhouse lifetime`."""
 
-from __future__ import annotations
-
 from typing import Annotated, Literal
 
 import msgspec

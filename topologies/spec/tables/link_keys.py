@@ -1,7 +1,5 @@
 """The keys of a spec's link tables, generated from their declarations on `underlay.links.link.LinkSpec`."""
 
-from __future__ import annotations
-
 from math import inf
 from typing import TYPE_CHECKING, Annotated, Any, get_type_hints
 

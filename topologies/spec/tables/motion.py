@@ -1,7 +1,5 @@
 """The keys for positions, tracks and signal."""
 
-from __future__ import annotations
-
 from typing import Annotated, Literal
 
 from msgspec import Meta

@@ -1,7 +1,5 @@
 """The tables `power` and `radio` of a `[[device]]`, which override the profiles (docs/compare/energy.md)."""
 
-from __future__ import annotations
-
 from typing import Annotated, Any
 
 import msgspec

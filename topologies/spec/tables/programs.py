@@ -1,7 +1,5 @@
 """The keys of a `[[program]]`, and their rules (docs/failures/own-program.md)."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from typing import Annotated

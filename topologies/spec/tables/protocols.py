@@ -4,8 +4,6 @@
 for its `options`. A name that an installed package offers becomes such a table too.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable
 from functools import cache

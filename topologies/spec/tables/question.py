@@ -1,7 +1,5 @@
 """The keys of `[question]` (docs/reference/questions.md#your-own-question)."""
 
-from __future__ import annotations
-
 from typing import Annotated, Any, Literal
 
 import msgspec
@@ -79,7 +77,7 @@ class QuestionSettings(Table, frozen=True, kw_only=True):
         # `figures` comes first to set the order, and again last so that its labels win.
         return self.figures | tested | self.shown | self.figures
 
-    def in_case(self, case: str) -> QuestionSettings:
+    def in_case(self, case: str) -> "QuestionSettings":
         """The question with the figures that decide this case. The others are still measured."""
         if case not in self.case_figures:
             return self

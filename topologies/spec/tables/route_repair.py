@@ -3,8 +3,6 @@
 docs/reference/fault-rules.md has the sources.
 """
 
-from __future__ import annotations
-
 from typing import Literal
 
 RouteRepair = Literal["never", "babel", "olsr", "olsrd", "rpl", "rpl-riot"]

@@ -1,7 +1,5 @@
 """The `[sun]` table: where and when a run takes place, for daylight and solar panels."""
 
-from __future__ import annotations
-
 from datetime import date
 from typing import Annotated
 

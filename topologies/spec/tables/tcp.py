@@ -1,7 +1,5 @@
 """The table `[tcp]` (docs/compare/traffic.md)."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 import msgspec

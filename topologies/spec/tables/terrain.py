@@ -1,7 +1,5 @@
 """The keys of `[terrain]`."""
 
-from __future__ import annotations
-
 from typing import Annotated, Literal
 
 from msgspec import Meta

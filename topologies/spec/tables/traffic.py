@@ -1,7 +1,5 @@
 """The table `[[traffic]]` (docs/compare/traffic.md)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Annotated, Literal
 

@@ -1,7 +1,5 @@
 """The table `[[viewer]]` (docs/failures/viewers.md)."""
 
-from __future__ import annotations
-
 from typing import Annotated, Literal
 
 import msgspec
