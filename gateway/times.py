@@ -26,19 +26,17 @@ _DAY = r"(?:0[1-9]|[12]\d|3[01])"
 _COMPACT = re.compile(r"(19\d\d|[2-9]\d\d\d)(\d\d)(\d\d)(?:(\d\d)(\d\d)(\d\d)?)?")
 _SHORT_YEAR_TIME = re.compile(rf"\d\d{_MONTH}{_DAY}\d{{6}}")
 """YYMMDDhhmmss, which is as long as YYYYMMDDhhmm."""
-_LIKE_A_DATE = re.compile(
-    "|".join(
-        (
-            rf"{_YEAR}{_MONTH}",
-            rf"{_YEAR}{_MONTH}{_DAY}(?:[01]\d|2[0-3])?",  # also a day that the month does not have
-            rf"{_YEAR}{_DAY}{_MONTH}",
-            rf"\d\d{_MONTH}{_DAY}",
-            rf"(?:{_DAY}{_MONTH}|{_MONTH}{_DAY}){_YEAR}",
-        )
+_LIKE_A_DATE = "|".join(
+    (
+        rf"{_YEAR}{_MONTH}",
+        rf"{_YEAR}{_MONTH}{_DAY}(?:[01]\d|2[0-3])?",  # also a day that the month does not have
+        rf"{_YEAR}{_DAY}{_MONTH}",
+        rf"\d\d{_MONTH}{_DAY}",
+        rf"(?:{_DAY}{_MONTH}|{_MONTH}{_DAY}){_YEAR}",
     )
 )
 """Digits that could be a date as well as Unix seconds."""
-_LIKE_A_MONTH = re.compile(rf"(?:{_MONTH}|[1-9])\.{_YEAR}|{_YEAR}\.{_MONTH}")
+_LIKE_A_MONTH = rf"(?:{_MONTH}|[1-9])\.{_YEAR}|{_YEAR}\.{_MONTH}"
 _RECENT_S_MIN = 1e9
 """September 2001. A smaller number has fewer than ten digits."""
 _DAY_S = 86_400
@@ -141,7 +139,7 @@ def _seconds(text: str, zone: tzinfo, *, offers_seconds: bool = True) -> float:
     alternative = f", or {as_seconds} for Unix seconds" if offers_seconds else ""
     if re.fullmatch(_YEAR, digits):
         raise ValueError(f"write {digits}-01-01 for the year{alternative}")
-    if _LIKE_A_DATE.fullmatch(digits) or _LIKE_A_MONTH.fullmatch(digits):
+    if re.fullmatch(_LIKE_A_DATE, digits) or re.fullmatch(_LIKE_A_MONTH, digits):
         raise ValueError(f"{digits} is ambiguous: write a date as 2024-06-01T12:00{alternative}")
     return float(text)
 

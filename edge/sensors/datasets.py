@@ -17,6 +17,7 @@ from bisect import bisect_left
 from collections.abc import Iterator
 from functools import cache
 from importlib.resources import files
+from itertools import dropwhile
 from typing import TYPE_CHECKING, Literal, NamedTuple, Protocol
 
 import msgspec
@@ -341,7 +342,7 @@ def _rows(path: str) -> Iterator[dict[str, str]]:
 
 def _lines(path: str) -> list[str]:
     lines = _DATA.joinpath(path).read_text(encoding="ascii").splitlines()
-    return [line for line in lines if not line.startswith("#")]
+    return list(dropwhile(lambda line: line.startswith("#"), lines))
 
 
 def _int_or_none(text: str) -> int | None:

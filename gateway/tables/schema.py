@@ -214,7 +214,7 @@ def _check_patterns(schema: Schema) -> None:
         try:
             re.compile(column.cells)
             if column.pattern:
-                re.compile(column.heading)
+                re.compile(column.heading, re.IGNORECASE)
         except re.error as error:
             problem = f"{error.pattern!r} is not a regular expression: {error.msg}"
             raise InputError(problem, key=f"columns[{n}]") from error

@@ -16,8 +16,8 @@ _OTHERS = (
     "torr lb oz ton tonne gal gallon gpm lpm cfs cfm ccf therm btu rpm bpm cpm cps ntu fnu psu ph aqi uvi "
     "okta count pulse vdc vac kib mib gib ha px eur usd gbp"
 )
-_PREFIX = "[pnμumcdhkg]|nano|micro|milli|centi|hecto|kilo|mega"
-_SYMBOL = re.compile(rf"(?:(?:{_PREFIX})?(?:{'|'.join(_PREFIXED.split())})|{'|'.join(_OTHERS.split())})s?")
+_PREFIXES = ("", *"pnμumcdhkg", "nano", "micro", "milli", "centi", "hecto", "kilo", "mega")
+_SYMBOLS = {*_OTHERS.split(), *(prefix + symbol for symbol in _PREFIXED.split() for prefix in _PREFIXES)}
 _NOT_A_CURRENT = re.compile(
     r"(?<![a-z])(temp|hum|moist|soil|pressure|level|depth|weight|volt|probe|(rh|t)\b)"
 )
@@ -49,4 +49,4 @@ def is_unit(text: str) -> bool:
     if re.match(r"-?[\d.]+ ?[a-z]", text):  # a height or a depth
         return False
     words = [word for word in re.findall(r"[^\W\d_]+", text) if word != "per"]
-    return all(map(_SYMBOL.fullmatch, words))
+    return all(word in _SYMBOLS or word.removesuffix("s") in _SYMBOLS for word in words)

@@ -70,19 +70,15 @@ def _match(schema: Schema, names: Sequence[str], rows: Rows) -> tuple[Columns, l
     columns: Columns = {}
     absent = []
     for column in schema.columns:
-        pattern = re.compile(re.escape(name_of(column.heading)))
-        if column.pattern:
-            pattern = re.compile(column.heading, re.IGNORECASE)
         is_found = False
         places = list(range(len(names)))
         if column.role == "tag":  # a device's name must not depend on the order of the columns
             places.sort(key=lambda at: names[at].casefold())
         for at in places:
             name = names[at]
-            match = pattern.fullmatch(name_of(name))
-            if at in columns or not match or not _has_cells(column, rows, at):
+            groups = _groups(column, name_of(name))
+            if at in columns or groups is None or not _has_cells(column, rows, at):
                 continue
-            groups = match.groupdict("")
             kind, heading_unit = heading_of(groups.get("name", ""))
             unit = column.unit or groups.get("unit") or heading_unit
             columns[at] = replace(column, heading=name, name=column.name or kind, unit=unit)
@@ -92,6 +88,14 @@ def _match(schema: Schema, names: Sequence[str], rows: Rows) -> tuple[Columns, l
         if not is_found and not column.optional:
             absent.append(column)
     return columns, absent
+
+
+def _groups(column: Column, name: str) -> dict[str, str] | None:
+    """The named groups of the column's pattern, or None if the name is not the column's."""
+    if not column.pattern:
+        return {} if name == name_of(column.heading) else None
+    match = re.fullmatch(column.heading, name, re.IGNORECASE)
+    return match.groupdict("") if match else None
 
 
 def _has_cells(column: Column, rows: Rows, at: int) -> bool:
