@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 from rich import box
 from rich.console import Console
-from rich.markup import escape
 from rich.measure import measure_renderables
 from rich.table import Table
 from rich.text import Text
@@ -27,12 +26,12 @@ _PLAIN_WIDTH = 160
 def console() -> Console:
     """A console for stdout. Redirected output has no colour, and is wide unless `COLUMNS` is set."""
     if sys.stdout.isatty():
-        return Console()
+        return Console(emoji=False)
     columns = os.environ.get("COLUMNS", "")
     width = _PLAIN_WIDTH
     if columns.isdecimal() and int(columns) > 0:
         width = int(columns)
-    return Console(width=width, no_color=True)
+    return Console(width=width, no_color=True, emoji=False)
 
 
 def print_json(value: Any) -> None:
@@ -63,7 +62,7 @@ def rows_table(rows: Iterable[Row]) -> Table:
         for heading in rows[0]:
             table.add_column(heading)
     for row in rows:
-        table.add_row(*(escape(cell_text(value)) for value in row.values()))
+        table.add_row(*(Text(cell_text(value)) for value in row.values()))
     return fitted(table)
 
 
@@ -100,7 +99,8 @@ def _as_records(table: Table) -> Table:
     cells_by_column = [column.cells for column in table.columns]
     rows = zip(*cells_by_column, strict=True)
     for name, *cells in rows:
-        pairs = (f"{column.header}={cell}" for column, cell in zip(others, cells, strict=True) if cell)
+        markups = (cell.markup if isinstance(cell, Text) else cell for cell in cells)
+        pairs = (f"{column.header}={cell}" for column, cell in zip(others, markups, strict=True) if cell)
         records.add_row(name, ", ".join(pairs))
     return records
 
