@@ -31,16 +31,17 @@ def _exit_interrupted() -> NoReturn:
 
 
 try:
-    from typer.main import get_command
-
+    from birdhouse.cli.startup import loading
     from birdhouse.name_clashes import claim_packages
 
     claim_packages()  # must run before our packages are first imported
 
-    from birdhouse.cli.commands import build_app
-    from birdhouse.cli.startup import loading
-    from birdhouse.cli.sudo import disable_bytecode
-    from underlay.kernel.system import POSIX
+    with loading():
+        from typer.main import get_command
+
+        from birdhouse.cli.commands import build_app
+        from birdhouse.cli.sudo import disable_bytecode
+        from underlay.kernel.system import POSIX
 except KeyboardInterrupt:
     _exit_interrupted()
 

@@ -1,4 +1,4 @@
-"""Converts the plain values of options and arguments: defaults, texts and paths.
+"""Converts the plain values of options and arguments: defaults, texts, paths and choices.
 
 Typer builds a Pydantic validator for every parameter, even for one that is not given. That takes a fifth of a
 small command's time. All other values still go to Typer, which therefore words every error.
@@ -8,6 +8,8 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterable
+from contextlib import suppress
+from enum import EnumType
 from pathlib import Path
 from typing import Any, get_args
 
@@ -52,4 +54,7 @@ def _convert(value: Any, declared_type: Any, settings: Any) -> Any:
             return path
     elif type(value) is declared_type:
         return value
+    elif isinstance(declared_type, EnumType):
+        with suppress(ValueError):
+            return declared_type(value)
     raise _NotPlain

@@ -18,13 +18,14 @@ from topologies.faults.conditions import UNWATCHABLE
 
 ROOT = Path(__file__).parents[3]
 LIBRARIES = {"aiocoap", "asyncio", "distributed", "dns", "duckdb", "fastapi", "jinja2", "matplotlib"}
-LIBRARIES |= {"mininet", "networkx", "paho", "rocksdict", "scapy"}
+LIBRARIES |= {"mininet", "networkx", "paho", "pydantic", "rocksdict", "scapy"}
 OPTIONAL_PARTS = {"gateway.mapreduce.compute.tasks", "gateway.node", "kv.machine", "topologies.studies"}
 OPTIONAL_PARTS |= {"topologies.spec.files.formats", "gateway.tables.parsing.rows"}
 NETWORKS = {"topologies.network", "topologies.planning.plan", "underlay.simulation"}
+MESSAGE_READER = "gateway.observations.formats.source_reader"
 COMMANDS = [
     # The command, and what else it does not need.
-    ("check small.toml", {"numpy", "topologies.metrics", "underlay.simulation"}),
+    ("check small.toml", {"numpy", "topologies.metrics", "underlay.simulation", MESSAGE_READER}),
     ("run small.toml --fabric simulation --no-report --out run", set()),
     ("why run", NETWORKS | {"topologies.spec.model"}),
 ]
