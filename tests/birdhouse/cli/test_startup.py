@@ -30,8 +30,8 @@ COMMANDS = [
     ("why run", NETWORKS | {"topologies.spec.model"}),
 ]
 OWN_PACKAGES = {"birdhouse", "edge", "gateway", "kv", "topologies", "underlay"}
-OWN_MODULES_MAX = {"check": 530, "why": 415, "job": 355}
-"""About 3 % above today's counts. A module costs about a millisecond."""
+OWN_MODULES_MAX = {"check": 505, "why": 410, "job": 348}
+"""About 2 % above today's counts. A module costs about a millisecond."""
 
 
 def assert_few_own_modules(name, loaded):
