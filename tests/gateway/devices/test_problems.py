@@ -15,6 +15,7 @@ from gateway.ingest.subjects import refusal_report, subject_of
 from gateway.messages import DeadLetters, Devices, Offered, Subject, TimeRange
 from gateway.observations.formats.malformed import Malformed
 from gateway.observations.formats.source import ESPHOME, READY_MADE, Source
+from gateway.observations.formats.source_reader import SourceReader
 from gateway.observations.readings import JPEG_START
 from gateway.tables.parsing.cells import GAP_FIELDS
 from tests.gateway.alert_site import AFTER_S, LONG_S, Site
@@ -59,7 +60,7 @@ def test_a_message_with_other_fields_counts_only_while_no_readings_come():
 
     def send_status():
         with pytest.raises(Malformed) as refusal:
-            source.read("nest/events/rpc", b'{"params": {"connected": true}}', 0.0)
+            SourceReader(source).read("nest/events/rpc", b'{"params": {"connected": true}}', 0.0)
         subject = subject_of([source], "nest/events/rpc")
         site.world.inject("a/endpoint", ToGateway(refusal_report("mqtt", "", subject, refusal.value, b"")))
         site.run(0.5)
