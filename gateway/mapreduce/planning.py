@@ -23,6 +23,7 @@ from gateway.mapreduce.duplicates.marking import (
     may_have_repeats,
 )
 from gateway.mapreduce.duplicates.passes import Survey, Workspace
+from gateway.mapreduce.inputs.declarations import check_files
 from gateway.mapreduce.inputs.same_instant import as_read
 from gateway.mapreduce.inputs.splits import (
     AmbiguousFile,
@@ -30,8 +31,9 @@ from gateway.mapreduce.inputs.splits import (
     Inputs,
     plan_inputs,
 )
-from gateway.mapreduce.loading.job_input import expected_input, usage_of
+from gateway.mapreduce.loading.job_input import expected_input
 from gateway.mapreduce.loading.job_loading import load
+from gateway.mapreduce.model.getters import Export
 from gateway.mapreduce.model.grouping import Grouping
 from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, JobSource
 from gateway.mapreduce.model.query import ATTRIBUTES
@@ -52,6 +54,7 @@ def plan_job(
     expected = expected_input(source)
     plan = plan_inputs(inputs, expected)
     if not plan.is_compared:
+        check_files(plan, expected.wanted)
         check_intervals(source, plan)
         plan = with_dated_gaps(load(source), plan)
     rule = source.parameters.get(SAME_INSTANT_PARAMETER)
@@ -91,8 +94,8 @@ def _adds_up_devices(source: JobSource, wanted: Wanted) -> bool:
     """Whether a reading that two devices have could count twice in one row of the result."""
     operator = load(source).operator
     if not isinstance(operator, Grouping):
-        return "device" not in usage_of(source).attributes
-    if ATTRIBUTES["device"] in operator.key_parts or "device" in usage_of(source).attributes:
+        return not isinstance(operator, Export)
+    if ATTRIBUTES["device"] in operator.key_parts:
         return False
     # A pattern without wildcards selects a single device.
     if any(not re.search(r"[*?[]", pattern) for pattern in wanted.devices):

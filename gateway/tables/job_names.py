@@ -27,13 +27,18 @@ from gateway.tables.checking.series_rules import AS_EVENTS, check_series
 from gateway.tables.columns.devices import with_device_columns
 from gateway.tables.columns.event_logs import EVENT_KIND
 from gateway.tables.columns.headings import (
-    SPELLINGS,
     by_spelling,
     distinct_fields,
     heading_key,
     heading_of,
 )
-from gateway.tables.columns.views import Wanted, columns_called, is_short_for, with_kind_names
+from gateway.tables.columns.views import (
+    Wanted,
+    columns_called,
+    is_generic_kind,
+    is_short_for,
+    with_kind_names,
+)
 from gateway.tables.detecting.distinct import distinct_rows
 from gateway.tables.detecting.headers import first_rows
 from gateway.tables.detecting.sniffing import device_of_file
@@ -152,7 +157,7 @@ def has_known_format(layout: Layout) -> bool:
 
 def _is_unnamed(layout: Layout, wanted: Wanted) -> bool:
     """Whether the only kind is a word such as `state`, which a job that looks at kinds does not use."""
-    is_generic = layout.kind_name in SPELLINGS["value"].split() and layout.kind_name not in wanted.strings
+    is_generic = is_generic_kind(layout.kind_name) and layout.kind_name not in wanted.strings
     return is_generic and "kind" in wanted.attributes and _DEFAULT_KIND not in wanted.columns
 
 

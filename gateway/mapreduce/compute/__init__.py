@@ -2,12 +2,12 @@
 
 Start with `tasks`, whose arguments and outcomes are in `requests`.
 
-- How does a map task run? `map_attempt`. It reads through `files` and `text`, and writes `map_output`.
+- How does a map task run? `map_attempt`. It reads `map_input`, and writes `map_output`.
+- How are the records of a file read? `files` and `text`.
 - Is its input large enough to read by columns, and how much memory may it use? `input_size`.
 - Where does it run? `isolation` prepares its process, and `scratch` holds its files.
 - Which records does a task leave out? `left_out`.
 - Do the records that all tasks left out fail the job? `bad_records`.
-- Which reads of a record are the job's own? `user_calls`.
 - Do tables mix series? `profiling` in each task, then `findings` and `conflicts`. `examination` gathers the
   profiles on this machine.
 - Do stored series mix sensors or units? `stored_series`.

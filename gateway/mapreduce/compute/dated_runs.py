@@ -58,7 +58,7 @@ def gap_records(split: FileSplit, wanted: views.Wanted) -> Iterator[Record]:
             continue
         labels: dict[tuple[str, str, float], dict[str, Any]] = {}
         ends = layout.gaps_after
-        if {*wanted.columns, *wanted.words}.difference(wanted.aggregated):
+        if wanted.has_code or set(wanted.columns).difference(wanted.aggregated):
             # The job may group by other cells, so a gap record needs those of the reading before it.
             for record in _records(file, Selection()):
                 if (record.device, record.kind, record.t_event) in ends:

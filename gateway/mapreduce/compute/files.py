@@ -15,7 +15,6 @@ from gateway.mapreduce.data.records import AnyRecord, Record, Row, UnnumberedRow
 from gateway.mapreduce.inputs.markers import is_gap_record
 from gateway.mapreduce.inputs.row_kinds import aliased
 from gateway.mapreduce.inputs.splits import ExpectedInput, FileSplit, Selection, as_bad_file
-from gateway.mapreduce.inputs.stored.lookups import Lookups
 from gateway.mapreduce.inputs.stored.row_fields import Columns
 from gateway.observations.readings import from_cell
 from gateway.tables.layout import Field, Layout
@@ -43,16 +42,16 @@ def records_of_file(
     selection: Selection,
     left_out: OnSkipped = lambda where, why: None,
     *,
-    lookups: Lookups | None = None,
+    has_all_columns: bool = False,
     encoding: str = "",
     on_lines: OnLines = lambda _: None,
 ) -> Iterator[AnyRecord]:
     """Return the selected records of a split. Reading them raises BadFile if the file is malformed.
 
-    With `lookups`, a record supplies any column on request. `encoding` is for lines of text.
+    With `has_all_columns`, a record supplies any column on request. `encoding` is for lines of text.
     """
     return chain.from_iterable(
-        _selected(file, selection, left_out, lookups, encoding, on_lines) for file in split.files
+        _selected(file, selection, left_out, has_all_columns, encoding, on_lines) for file in split.files
     )
 
 
@@ -60,7 +59,7 @@ def _selected(
     split: FileSplit,
     selection: Selection,
     left_out: OnSkipped,
-    lookups: Lookups | None,
+    has_all_columns: bool,
     encoding: str,
     on_lines: OnLines,
 ) -> Iterator[AnyRecord]:
@@ -71,7 +70,7 @@ def _selected(
     if layout.native:
         records = (record for _, record in _documents(split, layout, left_out, on_lines))
     else:
-        records = _rows(split, layout, counting_lines(blocks_of(split), on_lines), left_out, lookups)
+        records = _rows(split, layout, counting_lines(blocks_of(split), on_lines), left_out, has_all_columns)
     if layout.has_payloads and not layout.gaps:
         records = (record for record in records if not is_gap_record(record))
     if layout.kind_aliases or layout.value_aliases:
@@ -169,9 +168,9 @@ def _rows(
     layout: Layout,
     text_blocks: Iterable[Block],
     left_out: OnSkipped,
-    lookups: Lookups | None = None,
+    has_all_columns: bool = False,
 ) -> Iterator[Record]:
-    complete = Columns(layout, layout, lookups).attached if lookups and not layout.has_payloads else None
+    complete = Columns(layout).attached if has_all_columns and not layout.has_payloads else None
     if layout.units:
         complete = partial(_with_conversion, layout, {field.name: field for field in layout.fields}, complete)
     return readings(

@@ -23,7 +23,6 @@ from gateway.mapreduce.facts import Facts
 from gateway.mapreduce.inputs.levels import LEVEL_COLUMN, LEVELS, level_column
 from gateway.mapreduce.inputs.split_file import observations_in
 from gateway.mapreduce.inputs.splits import FileSplit
-from gateway.mapreduce.inputs.stored.lookups import Lookups
 from gateway.mapreduce.inputs.stored.stored_view import StoredView
 from gateway.mapreduce.model.directions import about_degrees
 from gateway.mapreduce.model.grouping import Grouping
@@ -66,7 +65,7 @@ def with_format_facts(
     else:
         for layout in filter(None, (file.layout for file in split.files)):
             warnings += [warning for warning in layout.diagnostics if warning.code == YEAR_GUESSED.code]
-        levels = _levels_in_files(split, job, wanted)
+        levels = _levels_in_files(split, job)
     # `levels` is a generator, so the split is read again only in this case.
     if _may_add_up_levels(job, wanted):
         facts = replace(facts, added_levels=tuple(sorted(set(LEVELS).intersection(levels))))
@@ -90,7 +89,7 @@ def _check_only_interval_ends(name: str, job: Job, wanted: Wanted, scratch: Scra
 
 
 def _may_add_up_levels(job: Job, wanted: Wanted) -> bool:
-    if not isinstance(job.operator, Grouping) or level_column([*wanted.columns, *wanted.words]):
+    if not isinstance(job.operator, Grouping) or level_column(wanted.columns):
         return False
     return any(isinstance(column.aggregate, Count | Sum) for column in job.operator.columns)
 
@@ -109,14 +108,14 @@ def _level_sum_by(source: JobSource, job: Job) -> str | None:
     return f"{source.parameters.get('by', 'device')},{LEVEL_COLUMN}".removeprefix(",")
 
 
-def _levels_in_files(split: FileSplit, job: Job, wanted: Wanted) -> Iterator[str]:
+def _levels_in_files(split: FileSplit, job: Job) -> Iterator[str]:
     for file in split.files:
         layout = file.layout
         if layout is None:
             continue
         column = level_column(layout.names)
         if column or _may_be_export_with_levels(file, layout, job):
-            records = records_of_file(file, job.source, lookups=Lookups(wanted))
+            records = records_of_file(file, job.source, has_all_columns=True)
             for record in cast("Iterator[Record]", records):
                 yield _level_of(record, column)
 

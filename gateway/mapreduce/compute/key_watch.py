@@ -25,7 +25,7 @@ from gateway.mapreduce.data.records import AnyRecord, Record
 from gateway.mapreduce.data.sorted_runs import Pair
 from gateway.mapreduce.inputs.payload_units import stated_unit, value_field
 from gateway.mapreduce.inputs.units import UnitUse
-from gateway.mapreduce.loading.usage import fields_read_by
+from gateway.mapreduce.model.getters import names_of_fields, unwrapped
 from gateway.mapreduce.model.grouping import Grouping
 from gateway.mapreduce.model.job import Job
 from gateway.mapreduce.model.operators import Collector
@@ -169,7 +169,7 @@ def _reads_number(getter: object, record: Record, names: Sequence[str]) -> bool:
     """Whether a built-in getter reads the number in the fields `names`."""
     if getter is not VALUE and getter in ATTRIBUTES.values():
         return False
-    fields = fields_read_by(getter) or (value_field(record),)
+    fields = names_of_fields(unwrapped(getter)) or (value_field(record),)
     return any(field in names for field in fields)
 
 

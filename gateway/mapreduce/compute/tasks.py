@@ -26,9 +26,11 @@ import msgspec
 from gateway.mapreduce.aggregates import Unsuitable
 from gateway.mapreduce.columnar.scan import Wanted, scan
 from gateway.mapreduce.columnar.states import has_columnar_states, key_ranges
+from gateway.mapreduce.compute.files import records_of_file
 from gateway.mapreduce.compute.input_size import budget_of, is_worth_columns
 from gateway.mapreduce.compute.isolation import tune_memory
-from gateway.mapreduce.compute.map_attempt import MapAttempt, input_obstacle, profiled
+from gateway.mapreduce.compute.map_attempt import MapAttempt
+from gateway.mapreduce.compute.map_input import input_obstacle
 from gateway.mapreduce.compute.map_output import merged_runs
 from gateway.mapreduce.compute.profiling import profiling
 from gateway.mapreduce.compute.requests import (
@@ -46,7 +48,7 @@ from gateway.mapreduce.data.counters import Counters
 from gateway.mapreduce.data.errors import JobFailed
 from gateway.mapreduce.data.sorted_runs import Pair, grouped, write_run
 from gateway.mapreduce.facts import Facts, Tally
-from gateway.mapreduce.inputs.splits import BadFile, FileSplit
+from gateway.mapreduce.inputs.splits import BadFile, FileSplit, Selection
 from gateway.mapreduce.loading.job_loading import load
 from gateway.mapreduce.loading.printing import printing_to_stderr
 from gateway.mapreduce.model.directions import noting_directions
@@ -114,7 +116,8 @@ def fingerprint_task(request: MapRequest, scratch: Scratch) -> Mapped:
         with profiling(request, job, scratch) as profiler:
             assert profiler is not None
             if input_obstacle(split) or not is_worth_columns(split, scratch):
-                _consume(profiled(split, profiler, _ignore_bad_row))
+                for at, part in enumerate(split.files):
+                    _consume(profiler.selected(records_of_file(part, Selection(), _ignore_bad_row), at))
                 return Mapped(request.output)
             wanted = Wanted(job.source, profiler.fields)
             with connect() as database:

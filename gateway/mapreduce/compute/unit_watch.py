@@ -46,9 +46,10 @@ from gateway.mapreduce.inputs.units import (
     units_question,
 )
 from gateway.mapreduce.jobs import is_ready_made
-from gateway.mapreduce.loading.usage import find_usage, wanted_of
+from gateway.mapreduce.loading.job_text import may_read_rows
+from gateway.mapreduce.loading.usage import wanted_of
 from gateway.mapreduce.model.directions import expects_radians, for_radians, is_direction, names_radians
-from gateway.mapreduce.model.getters import DeclaresUsage, may_read_payloads
+from gateway.mapreduce.model.getters import Export, may_read_payloads
 from gateway.mapreduce.model.grouping import Column, Field, Grouping
 from gateway.mapreduce.model.job import Job, JobSource, unit_rule
 from gateway.mapreduce.model.joining import NearestJoin
@@ -82,16 +83,13 @@ class UnitWatch:
     def __init__(self, source: JobSource, job: Job, targets: Targets = ()) -> None:
         self._job = job
         self._wanted = wanted_of(source, job)
-        usage = find_usage(job.does, source.text)
         self._keeps_units = "keep" in (job.units, unit_rule(source.parameters))
-        self._reads_fields = "fields" in usage.attributes
-        self._may_read_fields = self._reads_fields or usage.may_read_fields
-        self._reads_device = "device" in usage.attributes | usage.declared
+        self._may_read_fields = isinstance(job.does, Export) or may_read_rows(source, job)
         self._grouping = grouping = job.operator if isinstance(job.operator, Grouping) else None
         self._names_values = "value" in self._wanted.attributes
         self._has_code = may_read_payloads(job.does)
         join = job.mapper
-        if isinstance(join, NearestJoin) and not usage.attributes:
+        if isinstance(join, NearestJoin) and not self._wanted.has_code:
             getters = (join.left.value, join.right.value)
             self._has_code = not all(getter is VALUE or isinstance(getter, Field) for getter in getters)
         self._is_needed = (
@@ -172,7 +170,7 @@ class UnitWatch:
         is_converted = bool(imported) or any(
             file.layout.units or file.layout.column_units for file in files if file.layout
         )
-        is_query = isinstance(self._job.does, DeclaresUsage)  # it sets `keep` for its own purposes
+        is_query = isinstance(self._job.does, Export)  # it sets `keep` for its own purposes
         uses = self._keys.report()
         for kind, by_unit in uses.items():
             if by_unit and self._purpose == "user code":
@@ -234,17 +232,15 @@ class UnitWatch:
             self._add_value_units(layout, tables)
 
     def _may_read_values(self, layout: Layout) -> bool:
-        if self._names_values:
-            return True
-        if self._has_code and not self._wanted.columns:  # an imported module may read the value
+        if self._names_values or (self._has_code and not self._wanted.columns):
             return True
         return layout.value is not None and layout.value.name in self._wanted.columns
 
     def _add_value_units(self, layout: Layout, tables: dict[str, set[str]]) -> None:
         selection = self._job.source
         series = list(units_as_read(layout))
-        if self._job.mapper is not None and "kind" in self._wanted.attributes:  # it may skip other kinds
-            named = [(device, kind, unit) for device, kind, unit in series if kind in self._wanted.strings]
+        if self._job.mapper is not None:  # it skips the kinds that it has not declared
+            named = [(device, kind, unit) for device, kind, unit in series if kind in self._job.kinds]
             series = named or series
         for device, kind, unit in series:
             if _is_selected(device, selection.device) and _is_selected(kind, selection.kind):
@@ -329,7 +325,7 @@ class UnitWatch:
                 return "devices"
         elif not isinstance(operator, Functions):  # SQL's export; the query is checked instead
             return "units"
-        if self._reads_device or self._reads_fields or self._wanted.columns:
+        if self._wanted.has_code or "device" in self._wanted.attributes or self._wanted.columns:
             return "unknown"
         return "nothing"
 

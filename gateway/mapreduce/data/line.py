@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from math import inf
+from typing import NoReturn
 
 
 class Line:
@@ -23,6 +24,14 @@ class Line:
         self.file = file
         self.offset = offset
         self.number = number
+
+    def _refuse(self) -> NoReturn:
+        raise AttributeError(
+            'a line of text is no record; to read the file as a table, add records="rows" or '
+            'records="readings" to the job'
+        )
+
+    device = kind = value = fields = property(_refuse)
 
     def __str__(self) -> str:
         return f"{self.file} line {self.number}"

@@ -102,7 +102,8 @@ class Record:
     def _column(self, heading: str) -> Any:
         if heading not in self.fields:
             raise AttributeError(
-                f"a record has no {heading!r}, because it is no line of text; use record.fields[COLUMN]"
+                f"a record has no {heading!r}, because it is no line of text; use record.fields[COLUMN], or "
+                'add records="lines" to the job'
             )
         return self.fields[heading]
 

@@ -22,7 +22,7 @@ from gateway.mapreduce.columnar.batch import Batch, Integers, Texts, Values
 from gateway.mapreduce.columnar.scan import Wanted, scan
 from gateway.mapreduce.compute.files import SEQUENCE_FIELD, records_by_line
 from gateway.mapreduce.compute.input_size import is_large_enough
-from gateway.mapreduce.compute.map_attempt import input_obstacle
+from gateway.mapreduce.compute.map_input import input_obstacle
 from gateway.mapreduce.compute.profiling import RECORDS_MAX, batch_of, bits_of
 from gateway.mapreduce.data.records import Record, Row
 from gateway.mapreduce.inputs.row_kinds import as_written

@@ -47,7 +47,7 @@ def with_aliases(path: Path, layout: Layout, wanted: Wanted) -> Layout:
     """Note which kinds of a file the job means by its names. Raises InputError."""
     if layout.kind < 0 and not layout.native:
         return layout
-    selected = (*wanted.kinds, *wanted.compared_kinds)
+    selected = wanted.kind_names
     aggregated = [name for name in wanted.aggregated if name != "value"]
     if not layout.has_payloads:
         aggregated = [name for name in aggregated if not find_column(layout, name)]
@@ -87,7 +87,7 @@ def with_common_aliases(layouts: dict[Path, Layout], wanted: Wanted) -> dict[Pat
     if clash is None:
         return resolved
     name, spellings, problem = clash
-    if name not in spellings or name not in (*wanted.kinds, *wanted.compared_kinds):
+    if name not in spellings or name not in wanted.kind_names:
         raise InputError(problem, hint="spell the kind alike, or read the files in separate jobs")
     others = replace(
         wanted,
@@ -111,7 +111,7 @@ def differ_in_label(headings: Collection[str]) -> bool:
 
 def _check_short_names(layouts: Collection[Layout], wanted: Wanted) -> None:
     """Raise InputError if a name such as `haze` would join `Haze (FTU)` and `Haze (XYZ)`."""
-    names = [*wanted.kinds, *wanted.compared_kinds]
+    names = list(wanted.kind_names)
     if "kind" not in wanted.attributes:  # otherwise the columns stay apart as kinds
         names += [name for name in wanted.numbers if name != "value"]
     all_headings = {heading for layout in layouts for heading in layout.names}

@@ -19,10 +19,11 @@ def as_read(layout: Layout, view: Layout, wanted: Wanted) -> Layout:
     `layout` is the table as detected, and `view` is that layout adapted to the job. Comparisons skip the
     columns in `Layout.bookkeeping`.
     """
-    names = (*wanted.columns, *wanted.words)
+    if wanted.has_code:
+        return replace(layout, named=view.named)
     read_positions = {field.at for field in view.named}
     for field in view.fields:
-        if view.wide or field is view.value or field.name in names:
+        if view.wide or field is view.value or field.name in wanted.columns:
             read_positions.add(field.at)
     unread_positions = tuple(at for at in range(len(layout.names)) if at not in read_positions)
     return replace(layout, bookkeeping=unread_positions, named=view.named)

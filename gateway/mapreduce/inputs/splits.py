@@ -29,7 +29,7 @@ from gateway.mapreduce.inputs.key_ranges import KeyRanges
 from gateway.mapreduce.inputs.row_kinds import with_common_aliases
 from gateway.observations.formats.reading import device_name, kind_name, stored_pattern
 from gateway.tables.ambiguity import Ambiguous
-from gateway.tables.columns.views import Wanted, must_state_records, view
+from gateway.tables.columns.views import Wanted, view
 from gateway.tables.copies import EACH_FILE
 from gateway.tables.device_patterns import SUFFIXES, is_pattern
 from gateway.tables.layout import Layout
@@ -230,19 +230,6 @@ class AmbiguousFile(Ambiguous, BadFile):
     """A job's input file has several plausible meanings."""
 
 
-def records_question(
-    reads: str = "both a row's columns and a reading's kind or value", file: Path | None = None
-) -> BadFile:
-    """The error for a job that must state its `records`."""
-    return BadFile(
-        f"each row has several readings, and the job reads {reads}. "
-        "Add one of these to its Job(...) or Observations(...):\n"
-        '  records="rows"      one record for each row, so a column counts once; read it from record.fields\n'
-        '  records="readings"  one record for each reading, so a column counts once for each reading',
-        file=file,
-    )
-
-
 @contextmanager
 def as_bad_file() -> Iterator[None]:
     """Convert the table reader's errors, because executors handle only JobFailed."""
@@ -299,7 +286,7 @@ class ExpectedInput(msgspec.Struct, frozen=True):
         if path.suffix in (".csv", ".jsonl", ".ndjson"):
             return True
         if self.records is None:
-            return bool(SUFFIXES.search(path.name))
+            return bool(SUFFIXES.search(path.stem if path.suffix in (".gz", ".bz2", ".xz") else path.name))
         return self.records
 
 
@@ -408,9 +395,6 @@ def plan_inputs(inputs: Inputs, expected: ExpectedInput | None = None) -> InputP
         paths = input_files(inputs, text=not expected.records)
         paths_to_read = expected.with_sheets(without_empty(paths, expected.is_table))
         layouts = _as_one_input(paths_to_read, expected.layouts_of(paths_to_read), given, expected.wanted)
-        for path, layout in zip(paths_to_read, layouts, strict=True):
-            if layout and not layout.has_payloads and must_state_records(layout, expected.wanted):
-                raise records_question(file=path)
         views = [layout and view(layout, expected.wanted) for layout in layouts]
         files = (
             FileSplit(

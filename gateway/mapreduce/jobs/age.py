@@ -24,4 +24,4 @@ def reducer(key: object, times: Iterator[float]) -> dict[str, float]:
     return {"readings": len(made), "mean_s": mean, "peak_s": max(waits, default=0.0)}
 
 
-job = Observations().map(mapper, reducer, key_names=("device", "kind"))
+job = Observations(records="readings").map(mapper, reducer, key_names=("device", "kind"))

@@ -16,4 +16,4 @@ def reducer(word: str, files: Iterator[str]) -> dict[str, object]:
     return {"files": len(found), "where": found}
 
 
-job = Job(mapper, reducer, key_names=("word",))
+job = Job(mapper, reducer, key_names=("word",), records="lines")

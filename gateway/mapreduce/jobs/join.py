@@ -31,4 +31,4 @@ def job(events: str = "motion*", readings: str = "temperature") -> Job:
             else:
                 yield {"t_event": t_event, "seconds": value, "value": latest}
 
-    return Observations().map(mapper, reducer, key_names=("device",))
+    return Observations(kinds=[events, readings]).map(mapper, reducer, key_names=("device",))

@@ -15,4 +15,4 @@ def reducer(word: str, counts: Iterator[int]) -> int:
     return sum(counts)
 
 
-job = Job(mapper, reducer, combiner=reducer, key_names=("word",))
+job = Job(mapper, reducer, combiner=reducer, key_names=("word",), records="lines")

@@ -9,22 +9,17 @@ from contextlib import suppress
 
 import msgspec
 
-from gateway.mapreduce.data.errors import OBJECT_FILE, JobFailed
+from gateway.mapreduce.data.errors import JobFailed
 from gateway.mapreduce.inputs.bounds import BOUNDS
 from gateway.mapreduce.inputs.splits import ExpectedInput, Selection
 from gateway.mapreduce.inputs.stored.imported_kinds import ImportedNames, live_kinds
 from gateway.mapreduce.inputs.stored.long_kinds import names_for_job
-from gateway.mapreduce.loading.job_loading import (
-    NAME_LENGTH_MAX,
-    is_added_bound,
-    load,
-    strings_in,
-    takes_parameter,
-)
+from gateway.mapreduce.loading.job_loading import is_added_bound, load, takes_parameter
 from gateway.mapreduce.loading.job_modules import own_size_bytes
-from gateway.mapreduce.loading.usage import find_usage, wanted_of
-from gateway.mapreduce.model.getters import Usage
-from gateway.mapreduce.model.grouping import Field, Grouping
+from gateway.mapreduce.loading.job_text import NAME_LENGTH_MAX, shown_strings
+from gateway.mapreduce.loading.usage import wanted_of
+from gateway.mapreduce.model.getters import Export, attributes_of, getters_of, names_of_fields
+from gateway.mapreduce.model.grouping import Grouping
 from gateway.mapreduce.model.job import (
     IMPORTED_PARAMETER,
     SAME_INSTANT_PARAMETER,
@@ -35,9 +30,6 @@ from gateway.mapreduce.model.job import (
 )
 from gateway.storage.import_records.tables import ImportedTable
 from gateway.tables.options import MissedKeys, TableOptions
-
-_LINE_ATTRIBUTES = frozenset(("text", "file", "offset", "number"))
-_RECORD_ATTRIBUTES = frozenset(("device", "kind", "t_event", "fields"))
 
 
 def with_imported(
@@ -51,10 +43,7 @@ def with_imported(
 
     `full_kinds` has the full names of long kinds, by stored name. Raises JobFailed.
     """
-    names = strings_in(source.text)
-    if source.file != OBJECT_FILE:  # its parameters hold its pickle
-        names += [value for value in source.parameters.values() if isinstance(value, str) and value]
-    names = list(dict.fromkeys(names))
+    names = list(dict.fromkeys(shown_strings(source)))
     columns = dict.fromkeys(names)
     for name in names:
         with suppress(csv.Error):  # a list, as in `by=site,depth`
@@ -80,26 +69,18 @@ def with_names(source: JobSource) -> JobSource:
         wanted = wanted_of(source, load(source))
     except JobFailed:  # its modules may be installed only on the workers
         return source
-    shown = {*strings_in(source.text), *source.parameters.values()}
-    hidden = [
-        name for name in dict.fromkeys((*wanted.kinds, *wanted.columns, *wanted.words)) if name not in shown
-    ]
+    shown = set(shown_strings(source))
+    hidden = [name for name in dict.fromkeys((*wanted.kind_names, *wanted.columns)) if name not in shown]
     text = source.text + "".join(f"\n{name!r}\n" for name in hidden if len(name) <= NAME_LENGTH_MAX)
     if own_size_bytes(text) > SOURCE_BYTES_MAX:
         return source
     return msgspec.structs.replace(source, text=text)
 
 
-def usage_of(source: JobSource) -> Usage:
-    """What a job reads of its records or lines."""
-    job = load(source)
-    return find_usage(job.operator or job.does, source.text)
-
-
 def expected_input(source: JobSource) -> ExpectedInput:
-    """What a job expects of its files. A job that uses attributes of `Line` parses a .tsv file itself."""
+    """What a job expects of its files."""
     job = load(source)
-    takes_records = _takes_records(job, usage_of(source))
+    takes_records = _takes_records(job)
     if takes_records is False and any(is_added_bound(source, name) for name in BOUNDS):
         raise JobFailed(f"job {source.name}: since and until do not apply, because it reads lines of text")
     is_glob = re.search(r"[*?[]", job.source.kind)
@@ -114,35 +95,31 @@ def expected_input(source: JobSource) -> ExpectedInput:
     return ExpectedInput(job.table, kind, takes_records, job.needs_sequence, missed_keys, wanted=wanted)
 
 
-def _takes_records(job: Job, usage: Usage) -> bool | None:
+def _takes_records(job: Job) -> bool | None:
     """True for records, False for lines of text, or None to let the file's suffix decide."""
-    attributes = usage.declared | usage.attributes
-    # The strongest evidence comes first.
+    if job.records:
+        return job.records != "lines"
+    getters = getters_of(job.does)
+    attributes = attributes_of(getters)
     describes_table = msgspec.structs.replace(job.table, encoding="") != TableOptions()
-    if describes_table or job.records or job.counts_rows or usage.declared & _RECORD_ATTRIBUTES:
+    names_columns = job.kinds or job.columns or names_of_fields(getters) or isinstance(job.does, Export)
+    if describes_table or names_columns or job.counts_rows or attributes & {"device", "kind", "t_event"}:
         return True
-    if attributes & _LINE_ATTRIBUTES:
+    if attributes & {"text", "file", "offset"}:
         return False
-    if job.table.encoding:
-        return True
-    if job.source != Selection() or (attributes | usage.strings) & _RECORD_ATTRIBUTES:
-        return True
-    return None
+    return True if job.source != Selection() else None
 
 
 def _missed_keys(source: JobSource, job: Job) -> MissedKeys:
     """Decide what the table reader does with additional columns that separate a device's series.
 
-    A job that groups by a field or reads `record.fields` may separate the series itself.
+    A job that groups by a field or declares `columns` may separate the series itself.
     """
     if source.parameters.get(SAME_INSTANT_PARAMETER) == "keep":
         return "keep"
     if isinstance(job.operator, Grouping) and job.operator.time_weighted:
         return "add-or-stop"  # time weighting needs each series to be complete and separate
-    reads_fields = "fields" in usage_of(source).attributes
-    if isinstance(job.operator, Grouping):
-        if any(isinstance(part, Field) for part in job.operator.key_parts):
-            return "leave"
-    elif job.operator is not None and reads_fields:
+    if isinstance(job.does, Export):
         return "add"  # SQL, whose query may tell the other rows apart
-    return "leave" if reads_fields else "add-or-stop"
+    key_parts = job.operator.key_parts if isinstance(job.operator, Grouping) else ()
+    return "leave" if job.columns or names_of_fields(key_parts) else "add-or-stop"

@@ -6,11 +6,9 @@ file is sent to workers as text, not pickled, so that errors can name its lines.
 
 from __future__ import annotations
 
-import ast
 import inspect
 import linecache
 import sys
-import warnings
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from math import inf
@@ -21,17 +19,17 @@ from zlib import crc32
 import msgspec
 
 from gateway.mapreduce.data.bad_rows_limit import BAD_ROWS_PARAMETER, BadRowsLimit
-from gateway.mapreduce.data.errors import OBJECT_FILE, JobFailed, describe_error
+from gateway.mapreduce.data.errors import JobFailed, describe_error
 from gateway.mapreduce.inputs.bounds import BOUNDS, narrowed
 from gateway.mapreduce.inputs.splits import as_bad_file
 from gateway.mapreduce.inputs.stored.imported_kinds import ImportedNames
 from gateway.mapreduce.inputs.units import AS_WRITTEN, UNIT_RULE_PARAMETER
-from gateway.mapreduce.jobs import names as ready_made_names
-from gateway.mapreduce.jobs import ready_made
+from gateway.mapreduce.jobs import is_ready_made
 from gateway.mapreduce.loading.job_imports import builtins_for
 from gateway.mapreduce.loading.job_modules import own_size_bytes
+from gateway.mapreduce.loading.job_text import may_read_rows, shown_strings
 from gateway.mapreduce.loading.printing import printing_to_stderr
-from gateway.mapreduce.loading.usage import find_usage, wanted_of
+from gateway.mapreduce.loading.usage import wanted_of
 from gateway.mapreduce.model.grouping import lag_of
 from gateway.mapreduce.model.interval_ends import (
     DATES,
@@ -60,7 +58,6 @@ from gateway.tables.options import TableOptions
 from underlay.errors import suggestion
 from underlay.support.bounded import BoundedMap
 
-NAME_LENGTH_MAX = 200
 _loaded = BoundedMap[bytes, Job](32)
 _JOB_FORM = (
     "add `from birdhouse import Job` and `job = Job(mapper, reducer)`; "
@@ -128,12 +125,10 @@ def _load_uncached(source: JobSource) -> Job:
     if IMPORTED_PARAMETER in source.parameters:
         wanted = wanted_of(source, job)
         # The gateway could not look up a computed kind, so tasks need the tables to check it.
-        shown = {*strings_in(source.text), *source.parameters.values()}
-        hides_kinds = source.file != OBJECT_FILE and not shown.issuperset(wanted.kinds)
+        hides_kinds = not set(shown_strings(source)).issuperset(wanted.kind_names)
         job = replace(job, rebuilds_rows=hides_kinds or imported.needs_rows(wanted))
         # The job may ask for any cell of a row, or needs the cell with the row's unit.
-        usage = find_usage(job.does, source.text)
-        if usage.may_read_fields or job.units == "keep" or "conversion" in usage.attributes:
+        if may_read_rows(source, job) or job.units == "keep":
             job = replace(
                 job, rebuilds_rows=True, imported=msgspec.structs.replace(imported, row_kinds=("*",))
             )
@@ -142,20 +137,6 @@ def _load_uncached(source: JobSource) -> Job:
     if bounds:
         job = _bounded(source, job, bounds, job.timezone or zone or job.table.timezone)
     return job
-
-
-def strings_in(text: str) -> list[str]:
-    try:
-        with warnings.catch_warnings(action="ignore"):
-            tree = ast.parse(text[:SOURCE_BYTES_MAX])
-    except (SyntaxError, ValueError, RecursionError, MemoryError):  # loading the job will report it
-        return []
-    constants = (node.value for node in ast.walk(tree) if isinstance(node, ast.Constant))
-    return [
-        constant
-        for constant in constants
-        if isinstance(constant, str) and 0 < len(constant) <= NAME_LENGTH_MAX
-    ]
 
 
 def takes_parameter(source: JobSource, name: str) -> bool:
@@ -254,17 +235,13 @@ def _called(source: JobSource, make: Callable[..., Any]) -> Job:
     try:
         job = make(**arguments)
     except Exception as error:
-        if isinstance(error, ValueError | TypeError) and _is_ready_made(source):
+        if isinstance(error, ValueError | TypeError) and is_ready_made(source):
             # The mistake is in a parameter, so a line of our file would not help.
             raise JobFailed(f"job {source.name}: {error}") from error
         raise JobFailed(f"job {source.name}: {describe_error(error, source.file)}") from error
     if not isinstance(job, Job):
         raise JobFailed(f"job {source.name}: `job()` must return a Job, not {job!r}")
     return job
-
-
-def _is_ready_made(source: JobSource) -> bool:
-    return source.name in ready_made_names() and source.text == ready_made(source.name).text
 
 
 def _typed(source: JobSource, known: Mapping[str, inspect.Parameter]) -> dict[str, Plain]:

@@ -53,7 +53,7 @@ def file_source(path: Path, parameters: dict[str, Plain], *, names_folder: bool 
     """
     text = path.read_text(encoding="utf-8-sig")
     folder = path.resolve().parent
-    modules = modules_in(folder, _imported_names(text, package=""))
+    modules = modules_in(folder, imported_names(text, package=""))
     attachment = Attachment(modules, str(folder) if names_folder else "")
     return JobSource(path.stem, path.name, attach(text, attachment), parameters)
 
@@ -70,7 +70,7 @@ def modules_in(folder: Path, names: Iterable[str]) -> dict[str, Module]:
         if module is None or _is_library(name):
             continue
         modules[name] = module
-        pending += _imported_names(module.code, module.package)
+        pending += imported_names(module.code, module.package)
         pending += _packages_of(name)
     for name in list(modules):
         for package in _packages_of(name):  # a folder needs no __init__.py
@@ -149,7 +149,7 @@ def _packages_of(name: str) -> list[str]:
     return [".".join(parts[:length]) for length in range(1, len(parts))]
 
 
-def _imported_names(code: str | bytes, package: str) -> Iterator[str]:
+def imported_names(code: str | bytes, package: str) -> Iterator[str]:
     """Every name in an import statement that may be a module, also inside functions."""
     try:
         with warnings.catch_warnings(action="ignore"):

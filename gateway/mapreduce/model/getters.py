@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
 from operator import attrgetter
 from types import FunctionType
 from typing import Protocol, runtime_checkable
@@ -17,45 +16,18 @@ _BUILDERS = (f"{__package__}.query", Grouping.__module__)
 """The modules whose functions wrap getters. Any other function is the user's."""
 
 
-@dataclass(frozen=True)
-class Usage:
-    """What a job reads of a record or a line."""
-
-    declared: frozenset[str] = frozenset()
-    """The attributes that are keys or values by name, as in `.key("device")`."""
-    attributes: frozenset[str] = frozenset()
-    """The attributes that the job's own code reads."""
-    required_fields: tuple[str, ...] = ()
-    """The names in `record.fields[name]`."""
-    optional_fields: tuple[str, ...] = ()
-    """The names in `record.fields.get(name)`."""
-    strings: frozenset[str] = frozenset()
-    """The string constants of the job's own code."""
-    computes_field_names: bool = False
-    """Whether it may look up other fields too, as in `record.fields[column]` or `row = record.fields`."""
-    selects_computed_fields: bool = False
-    """Whether it looks up a computed name that does not come from iterating over the fields."""
-    lists_fields: bool = False
-    """Whether it calls `items`, `keys` or `values` of a record's fields."""
-    may_read_fields: bool = False
-    """Whether its own code could ask for a column. If not, the rest of a row need not be kept."""
-    reads_readings: bool = False
-    """Whether it reads `kind` or `value` of the variable whose `fields` it reads, which must be a record."""
-    logged: frozenset[str] = frozenset()
-    """The attributes in its log lines. The other fields leave those lines out."""
-
-
 @runtime_checkable
-class DeclaresUsage(Protocol):
-    """An operator that states what it reads."""
+class Export(Protocol):
+    """The operator that exports whole records for a query."""
 
-    usage: Usage
+    remainders: bool
+    """Whether it also takes the remainders of imported rows."""
 
 
 def may_read_payloads(operator: Operator) -> bool:
     """Whether the job could see `record.payload`. Any user code could, also through what it imports."""
-    if isinstance(operator, DeclaresUsage):
-        return "payload" in operator.usage.attributes | operator.usage.declared
+    if isinstance(operator, Export):
+        return False
     if not isinstance(operator, Grouping):
         return True
     getters = getters_of(operator)
@@ -76,22 +48,21 @@ def getters_of(operator: Operator) -> list[object]:
     return [inner for getter in getters for inner in unwrapped(getter)]
 
 
-def user_functions(operator: Operator) -> list[object]:
-    """The user's code that is called with a record."""
+def has_code(operator: Operator) -> bool:
+    """Whether any of the user's functions is called with a record."""
     functions = getters_of(operator)
     if sides_of(operator):
         filters = (inner for side in sides_of(operator) for inner in unwrapped(side.takes))
         functions += [inner for inner in filters if getattr(inner, "__module__", "") != Selection.__module__]
     elif isinstance(operator, Functions):
         functions += unwrapped(operator.mapper)
-    elif not isinstance(operator, Grouping):
-        functions.append(operator)
-    return [function for function in functions if not _is_built_in(function)]
+    elif not isinstance(operator, Grouping | Export):
+        return True
+    return not all(map(_is_built_in, functions))
 
 
-def has_user_code(getter: object) -> bool:
-    """Whether a getter or filter is the user's function, or calls one."""
-    return not all(map(_is_built_in, unwrapped(getter)))
+def names_of_fields(getters: Iterable[object]) -> tuple[str, ...]:
+    return tuple(getter.name for getter in getters if isinstance(getter, Field))
 
 
 def attributes_of(getters: Iterable[object]) -> set[str]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from math import inf
 from typing import Any
@@ -79,7 +79,11 @@ class Job:
         units: `"convert"` gives the job each kind in one unit. With `"keep"`, each reading has the unit
             in which it was written.
         records: whether a table with a column for each kind gives a record for each of its `"rows"`, or for
-            each of its `"readings"`. A job must state it if it reads both columns and `kind` or `value`.
+            each of its `"readings"`. A job with functions must state it for such a table, unless it names a
+            kind. With `"lines"`, a mapper gets the lines of text of a file such as `.tsv`.
+        kinds: the kinds with which its functions compare `record.kind`, as they spell them. This selects
+            nothing.
+        columns: the columns that its functions read from `record.fields`.
     """
 
     mapper: Mapper | None = None
@@ -105,6 +109,8 @@ class Job:
     rebuilds_rows: bool = field(default=False, repr=False)
     units: str = ""
     records: str = ""
+    kinds: Sequence[str] = field(default=(), hash=False)
+    columns: Sequence[str] = field(default=(), hash=False)
 
     def __post_init__(self) -> None:
         has_functions = self.mapper is not None and self.reducer is not None
@@ -117,8 +123,11 @@ class Job:
                 raise TypeError(f"{name} must be a function, not {function!r}")
         if self.units not in ("", *UNIT_RULES):
             raise ValueError(f'units must be "convert" or "keep", not {self.units!r}')
-        if self.records not in ("", "rows", "readings"):
-            raise ValueError(f'records must be "rows" or "readings", not {self.records!r}')
+        if self.records not in ("", "rows", "readings", "lines"):
+            raise ValueError(f'records must be "rows", "readings" or "lines", not {self.records!r}')
+        for name, names in (("kinds", self.kinds), ("columns", self.columns)):
+            if not isinstance(names, list | tuple) or not all(isinstance(item, str) for item in names):
+                raise TypeError(f'{name} must be a list of names such as ["rain"], not {names!r}')
         if self.records == "rows" and self.source.kind != "*":
             raise ValueError('records="rows" cannot select a kind; read its column from record.fields')
         if not 1 <= self.reduces <= 1000:

@@ -8,7 +8,7 @@
 from __future__ import annotations
 
 import csv
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
 from math import inf
@@ -67,8 +67,7 @@ class Observations:
         since, until: bounds on `t_event`, as Unix seconds or ISO 8601. A time without an offset is in
             the zone of the windows.
         table: how to read input files, such as which column is which.
-        units: `"convert"` or `"keep"`, as in `Job`.
-        records: `"rows"` or `"readings"`, as in `Job`.
+        units, records, kinds, columns: what the job's functions read, as in `Job`.
     """
 
     def __init__(
@@ -81,9 +80,15 @@ class Observations:
         table: TableOptions | None = None,
         units: str = "",
         records: str = "",
+        kinds: Sequence[str] = (),
+        columns: Sequence[str] = (),
     ) -> None:
-        self._units = units
-        self._records = records
+        self._declared: dict[str, Any] = {
+            "units": units,
+            "records": records,
+            "kinds": kinds,
+            "columns": columns,
+        }
         self._table = table or TableOptions()
         self.selection = select(kind, device, since, until)
         self._span = since, until
@@ -210,8 +215,7 @@ class Observations:
             needs_sequence=any(finds_gaps),
             counts_rows=all(finds_gaps) and not may_use_kinds,
             in_zone=self._in_zone,
-            units=self._units,
-            records=self._records,
+            **self._declared,
         )
         return with_bounds(job, self.selection)
 
@@ -257,8 +261,9 @@ class Observations:
         )
         types = {"time": "TIMESTAMP", left: "DOUBLE", right: "DOUBLE", "offset_s": "DOUBLE"}
         options.setdefault("table", other._table.updated(self._table))
-        options.setdefault("units", self._units or other._units)
-        options.setdefault("records", self._records or other._records)
+        for name, own in self._declared.items():
+            others = other._declared[name]
+            options.setdefault(name, [*own, *others] if isinstance(own, list | tuple) else own or others)
         options.setdefault("in_zone", partial(_join_in_zone, self, keyed_other))
         return Job(join, join.reducer, key_names=key_names, column_types=types, **options)
 
@@ -267,10 +272,7 @@ class Observations:
 
         The selection and `where` apply. `key`, `window` and `value` do not, and give a warning.
         """
-        options.setdefault("table", self._table)
-        options.setdefault("units", self._units)
-        options.setdefault("records", self._records)
-        options.setdefault("in_zone", self._in_zone)
+        options = {"table": self._table, "in_zone": self._in_zone, **self._declared, **options}
         where = self._where
         has_ignored_steps = bool(self._keys or self._windows) or self._value is not VALUE
         if where is None and not has_ignored_steps:

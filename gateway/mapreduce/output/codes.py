@@ -41,7 +41,7 @@ def check_codes(source: JobSource, findings: Findings) -> list[Diagnostic]:
             return code.number in CODES or (layout.shape == "readings" and bool(kind_of(layout, code)))
         named = replace(wanted, is_complete=True)
         if code.number not in CODES:  # A number such as 999 is harmless in a key.
-            named = replace(named, columns=wanted.numbers, words=())
+            named = replace(named, columns=wanted.numbers)
         return code.at in columns_read(layout, named) and is_read(layout, code, named)
 
     with as_bad_file():

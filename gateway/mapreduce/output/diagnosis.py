@@ -21,8 +21,9 @@ from gateway.mapreduce.data.errors import NoOutput
 from gateway.mapreduce.data.records import Record
 from gateway.mapreduce.inputs.day_zone import about_day_zone, moves_windows
 from gateway.mapreduce.inputs.splits import BadFile, FileSplit, InputPlan, Inputs, Selection, plan_inputs
-from gateway.mapreduce.loading.job_input import expected_input, usage_of
+from gateway.mapreduce.loading.job_input import expected_input
 from gateway.mapreduce.loading.job_loading import is_added_bound, load, takes_parameter
+from gateway.mapreduce.loading.job_text import optional_fields
 from gateway.mapreduce.loading.usage import wanted_of
 from gateway.mapreduce.model.grouping import Field, Grouping
 from gateway.mapreduce.model.job import ZONE_PARAMETER, JobSource, slide_s
@@ -111,7 +112,7 @@ def layouts_as_read(source: JobSource, tables: Sequence[FileSplit]) -> Iterator[
     kind = load(source).source.kind
     for layout in filter(None, (table.layout for table in tables)):
         fields = (*layout.named, *layout.fields)
-        named = {field.at: field for field in fields if field.name in (*wanted.columns, *wanted.words)}
+        named = {field.at: field for field in fields if field.name in wanted.columns}
         # The job's values are the numeric columns that it names, or else the columns of its kind.
         if wanted.numbers and "value" not in wanted.attributes:
             values = tuple(field for field in named.values() if field.name in wanted.numbers)
@@ -250,7 +251,7 @@ def _check_key(source: JobSource, grouping: Grouping, tables: Sequence[FileSplit
 
 def _about_asked_fields(source: JobSource, tables: Sequence[FileSplit]) -> Iterator[Diagnostic]:
     """Warn if the job's code reads a missing field. `record.fields.get("ok")` would silently be None."""
-    names = usage_of(source).optional_fields
+    names = sorted({*load(source).columns, *optional_fields(source)})
     sample = [record.fields for record in _sample(tables)] if names else []
     for name in names:
         if sample and not any(name in fields for fields in sample):

@@ -17,10 +17,10 @@ from gateway.mapreduce.compute.conflicts import Place, conflicting_pairs
 from gateway.mapreduce.compute.findings import Findings
 from gateway.mapreduce.compute.stored_series import about_kinds, aggregates_across_kinds
 from gateway.mapreduce.inputs.splits import AmbiguousFile, matcher
-from gateway.mapreduce.loading.job_input import usage_of
 from gateway.mapreduce.loading.job_loading import load
+from gateway.mapreduce.loading.job_text import has_attribute
 from gateway.mapreduce.loading.usage import wanted_of
-from gateway.mapreduce.model.getters import Usage, getters_of
+from gateway.mapreduce.model.getters import Export, getters_of, has_code
 from gateway.mapreduce.model.grouping import Grouping
 from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, Job, JobSource
 from gateway.mapreduce.model.joining import NearestJoin
@@ -75,7 +75,7 @@ def check_input(
         yield rules.ROWS_UNUSED(
             f"skipped {counted(tally.unselected, 'row')} of other kinds, devices or times"
         )
-    if len(findings.kinds) > 1 and _ignores_kinds(job, usage_of(source)):
+    if len(findings.kinds) > 1 and _ignores_kinds(source, job):
         yield rules.MIXED_KINDS(about_kinds(findings.kinds))
     if tally.texts and source.name == "sql":
         hint = "They are in the column `text`, and `value` is NULL."
@@ -116,7 +116,7 @@ def _about_conflicts(source: JobSource, findings: Findings, keep_flag: str) -> D
         if _may_be_local_time(other):
             hint += " If the clocks were put back then, state the zone with --timezone."
         return CONFLICTS(problem, hint)
-    if "fields" in usage_of(source).attributes:  # the job's own code may separate the rows
+    if job.columns or isinstance(job.does, Export):  # the job's own code may separate the rows
         return CONFLICTS(problem, hint)
     remedy = f"To count all values, use {keep_flag}"
     can_count_once = isinstance(job.operator, Grouping) and SAME_INSTANT_PARAMETER in keep_flag
@@ -167,15 +167,13 @@ def _may_be_local_time(place: Place) -> bool:
     return may_be_local_time(cell, layout)
 
 
-def _ignores_kinds(job: Job, usage: Usage) -> bool:
-    """Whether a job computes with values and never looks at their kind."""
-    if "kind" in usage.attributes:
+def _ignores_kinds(source: JobSource, job: Job) -> bool:
+    """Whether a job seems to compute with values and never to look at their kind."""
+    if job.kinds or (has_code(job.does) and has_attribute(source, "kind")):
         return False
     if isinstance(job.operator, Grouping):
         return aggregates_across_kinds(job.operator)
-    if "fields" in usage.attributes and not usage.reads_readings:  # `value` may be that of an Enum
-        return False
-    return "value" in usage.attributes and not isinstance(job.mapper, NearestJoin)
+    return has_code(job.does) and has_attribute(source, "value") and not isinstance(job.mapper, NearestJoin)
 
 
 def _unused_files(job: Job, findings: Findings) -> Iterator[Diagnostic]:

@@ -20,7 +20,6 @@ from gateway.mapreduce.columnar.stored import StoredPiece
 from gateway.mapreduce.data import keys
 from gateway.mapreduce.data.sorted_runs import Pair
 from gateway.mapreduce.inputs.splits import Selection
-from gateway.mapreduce.model.getters import Usage
 from gateway.mapreduce.model.job import Job, JobSource, Plain
 from gateway.mapreduce.model.operators import VALUE_BYTES_MAX, Collector, pack_value
 from gateway.mapreduce.output.results import Result
@@ -113,10 +112,7 @@ class _Export:
     combines = False
 
     def __init__(self, *, remainders: bool) -> None:
-        attributes = {"device", "kind", "value", "t_event", "t_gen", "sequence", "fields"}
-        if remainders:
-            attributes.add(REMAINDER_KIND)
-        self.usage = Usage(attributes=frozenset(attributes))
+        self.remainders = remainders
 
     def collector(self) -> Collector:
         return _Batches()

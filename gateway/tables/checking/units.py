@@ -228,7 +228,7 @@ def _named_columns(layouts: Sequence[Layout], wanted: Wanted) -> list[list[Field
     for layout in layouts:
         kinds_by_place = {field.at: kind for kind, field in _values(layout)}
         fields = []
-        for name in (*wanted.columns, *(word for word in wanted.words if word in layout.names)):
+        for name in wanted.columns:
             field = find_column(layout, name)
             if field and field.at in kinds_by_place:
                 kinds[name] = kinds_by_place[field.at]

@@ -1,7 +1,7 @@
 """Adapts a table's layout to what one job reads. No file is opened here.
 
 A table with several columns of numbers can be read in two ways: one record for each number, whose column is
-its kind, or one record for each row. The job shows which it needs. One that selects a kind wants numbers, and
+its kind, or one record for each row. The job says which it needs. One that selects a kind wants numbers, and
 one that groups by `species` wants rows. The table's shape decides only if the job could mean either.
 
 In a *wide* table, each column of numbers is a kind of reading. In a *long* one, each row is one reading (see
@@ -21,6 +21,7 @@ from gateway.meaning import key_of, plain_names
 from gateway.tables.ambiguity import Choice, Question, column_argument
 from gateway.tables.columns.event_logs import EVENT_KIND
 from gateway.tables.columns.headings import (
+    SPELLINGS,
     heading_of,
     kind_and_unit,
     literal_kinds,
@@ -46,10 +47,10 @@ class Wanted(msgspec.Struct, frozen=True):
     """The fields that it names."""
     numbers: tuple[str, ...] = ()
     """Those of `columns` that it computes with."""
-    words: tuple[str, ...] = ()
-    """Strings that it may use as names of fields. They count only if they are headings."""
+    mentions: tuple[str, ...] = ()
+    """The other strings of a job with functions. They can only lead to an error."""
     strings: tuple[str, ...] = ()
-    """All of its string constants. A kind is spelled as its heading if that is among them."""
+    """A query's strings, or a job's declared kinds. A kind gets the spelling that it has among them."""
     devices: tuple[str, ...] = ()
     """The patterns and names by which it may select devices."""
     time: bool = True
@@ -68,12 +69,12 @@ class Wanted(msgspec.Struct, frozen=True):
     """Whether it needs one record for each row in any case."""
     has_open_records: bool = False
     """Whether it could take rows or readings, because it neither states its `records` nor selects a kind."""
-    may_only_read_columns: bool = False
-    """Whether the `kind` and `value` in `attributes` may be those of another object, such as an Enum."""
+    has_code: bool = False
+    """Whether the user's functions get its records, and so may read anything."""
     counts: bool = False
     """Whether the job only counts rows. It then treats them as events, whatever shape was detected."""
     compared_kinds: tuple[str, ...] = ()
-    """The strings to which a query compares the kind."""
+    """The strings to which a query or a function compares the kind."""
     gaps: bool = False
     """Whether the job holds values over time, and so must see where a sensor has none."""
     keeps_units: bool = False
@@ -88,6 +89,10 @@ class Wanted(msgspec.Struct, frozen=True):
     """For an import: headings, with the kinds that earlier imports gave them. See `spellings`."""
     has_remembered_schema: bool = False
     """For an import: whether its schema comes from an earlier import, and not from the user."""
+
+    @property
+    def kind_names(self) -> tuple[str, ...]:
+        return (*self.kinds, *self.compared_kinds)
 
 
 EVERYTHING = Wanted()
@@ -111,7 +116,7 @@ def kinds_read(layout: Layout, wanted: Wanted) -> list[Field]:
 
 def columns_read(layout: Layout, wanted: Wanted) -> set[int]:
     """The columns that a job may read as values or fields."""
-    named = [find_column(layout, name) for name in (*wanted.columns, *wanted.words)]
+    named = [find_column(layout, name) for name in wanted.columns]
     if layout.kind >= 0 and None in named:  # the name may be that of a kind
         named.append(layout.value)
     return {field.at for field in (*named, *kinds_read(layout, wanted)) if field}
@@ -121,12 +126,12 @@ def with_spellings(layout: Layout, wanted: Wanted) -> Layout:
     """Rename the layout's kinds to the job's spelling, because a job may select a kind by its heading."""
     strings = []
     if "kind" in wanted.attributes and not wanted.kinds:
-        field_names = (*wanted.columns, *wanted.words)
-        strings = [string for string in wanted.strings if key_of(string) and string not in field_names]
+        strings = [string for string in wanted.strings if key_of(string) and string not in wanted.columns]
     if layout.wide:
         spellings = [spelling_in(strings, field.name, layout.names[field.at]) for field in layout.fields]
         used_spellings = [spelling for spelling in spellings if spelling in strings]
-        for pattern in (*wanted.kinds, *used_spellings):
+        globs = [pattern for pattern in wanted.compared_kinds if "*" in pattern]
+        for pattern in (*wanted.kinds, *used_spellings, *globs):
             layout = _with_kind(layout, pattern)
     elif layout.value:
         heading = layout.names[layout.value.at]
@@ -146,9 +151,8 @@ def view(layout: Layout, wanted: Wanted) -> Layout:
         layout = unconverted(layout)
     named = _named_columns(layout, wanted)
     if layout.wide:
-        tries_rows = _may_try_rows(layout, wanted) and _names_columns_and_readings(layout, wanted)
         layout = _with_column_units(layout, {field.at for field in named.values()})
-        if tries_rows or needs_rows(layout.shape, wanted, names_columns=bool(named)):
+        if needs_rows(layout.shape, wanted, names_columns=bool(named)):
             layout = _by_row(layout, wanted, named)
     unread = [role for role in wanted.unread if getattr(layout, role) >= 0]
     if layout.time and not wanted.time:
@@ -171,35 +175,21 @@ def view(layout: Layout, wanted: Wanted) -> Layout:
     return replace(layout, fields=tuple(map(typed, fields)), named=tuple(map(typed, named.values())))
 
 
-def has_record_choice(layout: Layout, wanted: Wanted) -> bool:
-    """Whether a row has several readings, and the job has not said which of the two it takes."""
-    return wanted.has_open_records and layout.wide and len(layout.fields) > 1
-
-
 def must_state_records(layout: Layout, wanted: Wanted) -> bool:
-    """Whether a job's text shows that it reads both a row's columns and a reading's kind or value."""
-    return _names_columns_and_readings(layout, wanted) and not _may_try_rows(layout, wanted)
-
-
-def _may_try_rows(layout: Layout, wanted: Wanted) -> bool:
-    """Whether the job can be given rows, because its task stops if it reads a record's kind or value."""
-    return wanted.may_only_read_columns and layout.shape != "events"
-
-
-def _names_columns_and_readings(layout: Layout, wanted: Wanted) -> bool:
-    if not has_record_choice(layout, wanted):
+    """Whether a job could mean either the rows or the readings of a table, and has not said which."""
+    if not wanted.has_open_records or not layout.wide:
         return False
+    if wanted.has_code:
+        return len(layout.fields) > 1 or layout.shape == "events"
     # In an event log, `value` is a column of the row (`possible_values`).
-    names_value = "value" in wanted.attributes and layout.shape != "events"
-    if not names_value and "kind" not in wanted.attributes:
+    if len(layout.fields) < 2 or (layout.shape == "events" and "kind" not in wanted.attributes):
         return False
     return any(field.at != layout.unit for field in _named_columns(layout, wanted).values())
 
 
 def _named_columns(layout: Layout, wanted: Wanted) -> dict[str, Field]:
-    headings = [word for word in wanted.words if word in layout.names]
     named: dict[str, Field] = {}
-    for name in (*wanted.columns, *headings):
+    for name in wanted.columns:
         column = find_column(layout, name)
         if column:
             named[name] = column
@@ -268,6 +258,11 @@ def value_question(layout: Layout, fields: Sequence[Field]) -> Question:
     return Question("value", "several columns could be the value", tuple(choices))
 
 
+def is_generic_kind(kind: str) -> bool:
+    """Whether a kind is a word such as `state`, which may stand for any quantity."""
+    return kind in SPELLINGS["value"].split()
+
+
 def is_short_for(name: str, kind: str) -> bool:
     """Whether a name is a kind or its usual abbreviation.
 
@@ -302,7 +297,8 @@ def _by_row(layout: Layout, wanted: Wanted, named: dict[str, Field]) -> Layout:
     store.
     """
     rows = as_rows(layout)
-    if "value" in wanted.attributes or "kind" not in wanted.attributes or layout.shape == "events":
+    names_value = "value" in wanted.attributes and not wanted.has_code
+    if names_value or "kind" not in wanted.attributes or layout.shape == "events":
         return rows
     aggregated_places = {named[name].at for name in wanted.aggregated if name in named}
     for field in layout.fields:

@@ -39,6 +39,16 @@ MAPPERS = {
     "sums temperatures": "[(record.device, record.value or 0)] if record.kind == 'temperature' else []",
 }
 """What the mapper of a user's job returns. The job declares nothing."""
+DECLARATIONS = {
+    "counts records": 'records="readings"',
+    "counts kinds": 'records="readings"',
+    "counts fields": 'records="readings"',
+    "sums a kind": 'kinds=["rain"]',
+    "sums a loosely spelled kind": 'kinds=["Rain"]',
+    "sums a column": 'records="rows", columns=["wind"]',
+    "sums temperatures": 'kinds=["temperature"]',
+}
+"""Each mapper also runs with this."""
 
 
 def job_files():
@@ -51,6 +61,7 @@ def job_files():
     for path in [ROOT / "examples/mean_and_median.py", *sorted(ROOT.glob("examples/jobs/*.py"))]:
         texts[path.name] = path.read_text(encoding="utf-8")
     for name, pairs in MAPPERS.items():
-        job = f"Job(lambda record: {pairs}, lambda _, values: sum(values))"
-        texts[name] = f"from birdhouse import Job\n\njob = {job}\n"
+        start = f"from birdhouse import Job\n\njob = Job(lambda record: {pairs}, lambda _, each: sum(each)"
+        texts[name] = f"{start})\n"
+        texts[f"{name}, declared"] = f"{start}, {DECLARATIONS[name]})\n"
     return texts

@@ -147,7 +147,8 @@ def test_aggregates_mappers_workers_and_sql_get_the_union(header, tmp_path, monk
     paths = [write(tmp_path / f"{n}.csv", header, rows) for n, rows in enumerate(parts)]
     expected = Counter(value for *_, value in readings_of(header, log))
 
-    mapper = JobSource("j", "j.py", f"{IMPORT}job = Job(lambda r: [(r.value, 1)], lambda _, ones: sum(ones))")
+    functions = "lambda r: [(r.value, 1)], lambda _, ones: sum(ones)"
+    mapper = JobSource("j", "j.py", f"{IMPORT}job = Job({functions}, records='readings')")
     engine = Scene()
     engine.finished(submitted := engine.submit(mapper, *paths))
     assert dict(engine.result(submitted).rows()) == expected

@@ -62,9 +62,9 @@ def test_rows_at_one_instant_are_counted_without_a_warning(log, shape):
         ),
         ("Observations().key('Common name').aggregate(n=Count())", {}, BY_NAME),
         ("Observations().key('Station').value('Confidence').aggregate(last=Last())", {}, [("07", 1)]),
-        ("Job(lambda r: [(r.fields['Common name'], 1)], lambda k, v: sum(v))", {}, BY_NAME),
+        ("Job(lambda r: [(r.fields['Common name'], 1)], lambda k, v: sum(v), records='rows')", {}, BY_NAME),
         (
-            "lambda by='': Job(lambda r: [(r.fields[by], 1)], lambda k, v: sum(v))",
+            "lambda by='': Job(lambda r: [(r.fields[by], 1)], lambda k, v: sum(v), records='rows')",
             {"by": "Common name"},
             BY_NAME,
         ),

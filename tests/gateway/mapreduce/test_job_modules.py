@@ -22,7 +22,7 @@ TABLE = "time,device,depth,temperature\n2024-05-01T00:00:00Z,a,1,10\n2024-05-01T
 TOTAL = """
 from birdhouse import Observations, Sum
 from calib import depth
-job = Observations().value(depth).aggregate(x=Sum())
+job = Observations(records="rows").value(depth).aggregate(x=Sum())
 """
 MAPPER = "\nfrom birdhouse import Job\njob = Job(lambda _: f(), sum)"
 SEVEN = "def f(): return 7"

@@ -1,10 +1,11 @@
 """Which records a job's code gets, and how often."""
 
+import gzip
 import re
 
 import pytest
 
-from gateway.mapreduce import Job, JobSource, Observations
+from gateway.mapreduce import Job, JobFailed, JobSource, Observations
 from gateway.mapreduce.api.job_runs import run
 from gateway.mapreduce.inputs.splits import BadFile
 from gateway.mapreduce.loading.objects import object_source
@@ -82,92 +83,114 @@ def test_an_export_is_mapped_once_if_its_unit_is_chosen(tmp_path):
 
 
 RAIN = """
-import copy, enum, logging, pickle, sys
 from birdhouse import Job
-class Site: kind = 'meadow'
-class Sky(enum.Enum): WET = 1
-def kind_of(thing): return thing.kind
-def mapper(record, sky=Sky.WET):
+def mapper(record):
     {statement}
-    yield 0, record.fields['rain']
-job = Job(mapper, lambda _, amounts: sum(amounts), {records})
+    yield {pair}
+job = Job(mapper, lambda _, amounts: sum(amounts), {declared})
 """
-READS_READINGS = [
-    "assert record.kind",
-    "assert record.value is not None",
-    "print(record.kind)",
-    "logging.debug('%s', record.value)",
-    "sys.stderr.write(record.kind)",
-    "if record.fields['rain'] > 2: kind = record.kind",
-    "kind_of(record)",
-    "kind_of(copy.copy(record))",
-    "kind_of(pickle.loads(pickle.dumps(record)))",
-    "getattr(record, 'KIND'.lower())",
-    "try: 1 / (not kind_of(record))\n    except Exception: pass",
+WITHOUT_EFFECT = [
+    "pass",
+    "if False: record.fields['rain']",
+    "if False: record.text, record.kind, record.value, record.device, record.t_event",
+    "note = 'rain'",
+    "label = 'RAIN'",
+    "print(record.kind, record.value)",
 ]
+LONG = "time,device,kind,value\n2025-01-01T00:00Z,a,rain,2.5\n2025-01-01T01:00Z,a,rain,3.5\n"
+ONE_COLUMN = "time,rain\n2025-01-01T00:00Z,2.5\n2025-01-01T01:00Z,3.5\n"
+either_form = pytest.mark.parametrize("as_object", [False, True], ids=["file", "object"])
 
 
-def rain(paths, statement, records="", *, as_object=False):
-    text = RAIN.format(statement=statement, records=records)
+def sums(paths, pair, declared="", statement="pass", *, as_object=False):
+    text = RAIN.format(statement=statement, pair=pair, declared=declared)
     source = JobSource("j", "j.py", text)
     if as_object:
         variables = {"__name__": "__main__"}
         exec(text, variables)
         source = object_source(variables["job"], {})
-    ((_, total),) = run(source, "local", paths).result.rows()
-    return total
+    return dict(run(source, "local", paths).result.rows())
 
 
-@pytest.mark.parametrize("as_object", [False, True], ids=["file", "object"])
-@pytest.mark.parametrize("statement", READS_READINGS)
-def test_a_job_that_reads_columns_and_readings_must_state_its_records(tmp_path, statement, as_object):
-    paths = written(tmp_path, WEATHER)
-    with pytest.raises(BadFile, match="each row has several readings") as stop:
-        rain(paths, statement, as_object=as_object)
-    choices = re.findall(r'records="\w+"', str(stop.value))
-    assert [rain(paths, statement, choice, as_object=as_object) for choice in choices] == [6, 12]
+def offered_lines(paths, pair, declared="", **options):
+    with pytest.raises(BadFile, match="to its Job") as stop:
+        sums(paths, pair, declared, **options)
+    return re.findall(r"(?m)^  (\S+)", str(stop.value))
 
 
+@either_form
+def test_a_job_with_functions_must_choose_between_rows_and_readings(tmp_path, as_object):
+    paths, pair = written(tmp_path, WEATHER), "0, record.fields['rain']"
+    lines = offered_lines(paths, pair, as_object=as_object)
+    assert [sums(paths, pair, line, as_object=as_object) for line in lines] == [{0: 6}, {0: 12}]
+
+
+@pytest.mark.parametrize("statement", WITHOUT_EFFECT)
 @pytest.mark.parametrize(
-    "statement",
+    ("pair", "declared", "expected"),
     [
-        "pass",
-        "kind_of(Site)",
-        "assert sky.value",
-        "kind_of(Site); list(record.fields.values())",
-        "print(record, [record], record.device, record.fields)",
-        "assert record.device and record.t_event and copy.copy(record)",
+        ("0, 1", 'records="rows"', {0: 3}),
+        ("0, 1", 'kinds=["rain"]', {0: 6}),
+        ("record.kind, 1", 'kinds=["rain"]', {"rain": 3, "temperature": 3}),
+        ("','.join(record.fields), 1", 'kinds=["rain"]', {"value": 6}),
+        ("','.join(record.fields), 1", 'records="rows"', {"temperature,rain": 3}),
     ],
 )
-def test_a_job_that_reads_only_columns_gets_each_row_once(tmp_path, statement):
-    assert rain(written(tmp_path, WEATHER), statement) == 6
+def test_code_without_effect_changes_no_result(tmp_path, statement, pair, declared, expected):
+    assert sums(written(tmp_path, WEATHER), pair, declared, statement) == expected
+
+
+@either_form
+@pytest.mark.parametrize("table", [WEATHER, LONG, ONE_COLUMN], ids=["wide", "long", "one column"])
+@pytest.mark.parametrize("key", ["wet", "rain"])
+def test_a_loosely_spelled_kind_must_be_declared(tmp_path, table, key, as_object):
+    paths, pair = written(tmp_path, table), f"{key!r}, record.value * (record.kind == 'Rain')"
+    line, *_ = offered_lines(paths, pair, 'records="readings"', as_object=as_object)
+    assert line == 'kinds=["Rain"]'
+    assert sums(paths, pair, line, as_object=as_object) == {key: 6}
+
+
+def test_a_label_that_resembles_a_kind_does_not_rename_it(tmp_path):
+    paths, options = written(tmp_path, ONE_COLUMN), {"statement": "label = 'RAIN'"}
+    *_, line = offered_lines(paths, "record.kind, 1", **options)
+    assert sums(paths, "record.kind, 1", line, **options) == {"rain": 2}
+
+
+def test_numbers_without_a_kind_are_temperatures_only_if_the_job_declares_it(tmp_path):
+    table = LONG.replace("device,kind,value", "entity_id,state").replace("a,rain", "sensor.hut_temperature")
+    paths, pair = (
+        written(tmp_path, table),
+        "record.kind, record.kind == 'temperature'",
+    )
+    assert [sums(paths, pair, line) for line in offered_lines(paths, pair)] == [
+        {"temperature": 2},
+        {"state": 0},
+    ]
+
+
+@either_form
+@pytest.mark.parametrize("table", [ONE_COLUMN, LONG.replace("value", "rain").replace(",rain,2", ",wind,2")])
+def test_rows_with_one_reading_need_no_records(tmp_path, table, as_object):
+    assert sums(written(tmp_path, table), "0, record.fields['rain']", as_object=as_object) == {0: 6}
 
 
 @pytest.mark.parametrize(
-    ("statement", "by_default"),
-    [("pass", 6), ("assert record.kind", 6), ("assert record.fields['rain']", 3)],
-)
-def test_a_count_that_states_its_records_does_not_depend_on_an_assert(tmp_path, statement, by_default):
-    def count(records):
-        text = RAIN.replace("record.fields['rain']", "1").format(statement=statement, records=records)
-        ((_, total),) = run(JobSource("j", "j.py", text), "local", written(tmp_path, WEATHER)).result.rows()
-        return total
-
-    assert list(map(count, ["", 'records="rows"', 'records="readings"'])) == [by_default, 3, 6]
-
-
-@pytest.mark.parametrize("as_object", [False, True], ids=["file", "object"])
-@pytest.mark.parametrize("statement", ["assert record.kind", "print(record.kind, record.value)"])
-@pytest.mark.parametrize(
-    "table",
+    ("name", "pair", "line", "expected"),
     [
-        "time,rain\n2025-01-01T00:00Z,2.5\n2025-01-01T01:00Z,3.5\n",
-        "time,device,kind,value,rain\n2025-01-01T00:00Z,a,wind,7,2.5\n2025-01-01T01:00Z,a,wind,9,3.5\n",
+        ("log.tsv", "0, len(record.text.split())", 'records="lines"', 6),
+        ("log.txt", "0, record.value", 'records="readings"', 6),
     ],
-    ids=["one column", "long"],
 )
-def test_rows_with_one_reading_need_no_records(tmp_path, table, statement, as_object):
-    assert rain(written(tmp_path, table), statement, as_object=as_object) == 6
+def test_a_job_that_does_not_follow_the_suffix_must_say_so(tmp_path, name, pair, line, expected):
+    (path := tmp_path / name).write_text(ONE_COLUMN.replace(",", "\t"))
+    with pytest.raises(JobFailed, match=line):
+        sums([path], pair)
+    assert sums([path], pair, line) == {0: expected}
+
+
+def test_compressed_text_gives_lines(tmp_path):
+    (path := tmp_path / "song.txt.gz").write_bytes(gzip.compress(b"the wren sings\nand so do I\n"))
+    assert sums([path], "0, len(record.text.split())") == {0: 7}
 
 
 @pytest.mark.parametrize(
@@ -177,7 +200,6 @@ def test_rows_with_one_reading_need_no_records(tmp_path, table, statement, as_ob
         "Observations().where(lambda r: r.fields['rain'] > 1).aggregate(x=Sum())",
         "Observations().where(lambda r: r.kind).aggregate(x=('rain', Sum()))",
         "Observations().value(lambda r: r.kind and r.fields['RAIN'.lower()]).aggregate(x=Sum())",
-        "lambda name='rain': Observations().value(lambda r: r.kind and r.fields[name]).aggregate(x=Sum())",
     ],
 )
 def test_a_query_that_mixes_columns_and_readings_stops(tmp_path, job):
@@ -189,8 +211,8 @@ def test_a_query_that_mixes_columns_and_readings_stops(tmp_path, job):
     ("job", "expected"),
     [
         ("Observations('temperature').where(lambda r: r.fields['rain'] > 1).aggregate(x=Sum())", [25]),
-        ("Observations().where(lambda r: r.kind == 'rain').aggregate(x=Sum())", [6]),
-        ("Observations().where(lambda r: r.fields.get('unit') or r.kind).aggregate(x=Sum())", [42]),
+        ("Observations(kinds=['rain']).where(lambda r: r.kind == 'rain').aggregate(x=Sum())", [6]),
+        ("Observations().where(lambda r: r.value > 1).key('kind').aggregate(x=Sum())", [5, 36]),
         ("Observations().key('rain').aggregate(x=Max())", [11, 12, 13]),
     ],
 )
@@ -200,7 +222,9 @@ def test_a_query_with_one_meaning_needs_no_records(tmp_path, job, expected):
 
 
 def test_invalid_choices_of_records_are_refused():
-    with pytest.raises(ValueError, match='"rows" or "readings"'):
+    with pytest.raises(ValueError, match='"rows", "readings" or "lines"'):
         Job(print, print, records="row")
+    with pytest.raises(TypeError, match="kinds must be a list"):
+        Job(print, print, kinds="rain")
     with pytest.raises(ValueError, match="cannot select a kind"):
         Observations("rain", records="rows").map(print, print)

@@ -193,7 +193,7 @@ def test_queries_and_mappers_may_name_a_hobo_kind(tmp_path):
     table.write_text('#,Date Time,"Rain, mm (LGR S/N: 1)","RH, % (LGR S/N: 1)"\n1,2024-06-01T10:00Z,2,80\n')
     job.write_text(
         "from birdhouse import Job\n"
-        "job = Job(lambda r: [(0, r.value)] if r.kind == 'rain' else [], lambda _, each: sum(each))\n"
+        "job = Job(lambda r: [(0, r.value * (r.kind == 'rain'))], lambda _, v: sum(v), kinds=['rain'])\n"
     )
     for query in ("select sum(value) as value from readings where kind = 'rain'", job):
         assert [row["value"] for row in birdhouse.query(query, table).rows] == [2]

@@ -81,11 +81,25 @@ def test_an_unused_column_changes_nothing(tmp_path, monkeypatch, heading):
 
 @pytest.mark.usefixtures("reader")
 def test_a_named_column_is_converted(tmp_path):
-    in_code = "Observations(records='rows').value(lambda r: r.fields['usage']).aggregate(n=Count(), s=Sum())"
-    for table, job in product(["units in headings", "units in a column"], [JOBS[1], (in_code, {})]):
+    for table in ("units in headings", "units in a column"):
         paths = written(tmp_path, [*TABLES[table].items(), ("Cost (EUR)", ["0.5"])])
-        assert totals(run(*job, paths)) == [(8, 36)]
+        assert totals(run(*JOBS[1], paths)) == [(8, 36)]
         assert totals(run("count", {"sum": "Cost"}, paths)) == [(8, 4)]
+
+
+@pytest.mark.parametrize(
+    ("table", "problem", "options"),
+    [
+        ("units in headings", r'columns=\["usage"\]', ""),
+        ("units in a column", "value=usage", "table=TableOptions(columns='value=usage')"),
+    ],
+)
+def test_a_function_gets_a_column_with_several_units_only_converted(tmp_path, table, problem, options):
+    job = "Observations(records='rows', {}).value(lambda r: r.fields['usage']).aggregate(n=Count(), s=Sum())"
+    paths = written(tmp_path, [*TABLES[table].items(), ("Cost (EUR)", ["0.5"])])
+    with pytest.raises(JobFailed, match=problem):
+        run(job.format(""), {}, paths)
+    assert totals(run(job.format(f"columns=['usage'], {options}"), {}, paths)) == [(8, 36)]
 
 
 @pytest.mark.usefixtures("reader")

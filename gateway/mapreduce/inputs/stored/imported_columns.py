@@ -19,20 +19,21 @@ from typing import Any, BinaryIO
 
 from edge.observation import Observation
 from gateway.mapreduce.data.records import Record
+from gateway.mapreduce.inputs import declarations
 from gateway.mapreduce.inputs.markers import is_gap_record
 from gateway.mapreduce.inputs.payload_units import Converter
 from gateway.mapreduce.inputs.split_file import observations_in
-from gateway.mapreduce.inputs.splits import BadFile, Selection, records_question
+from gateway.mapreduce.inputs.splits import BadFile, Selection
+from gateway.mapreduce.inputs.stored.imported_kinds import ImportedNames, imported_kinds
 from gateway.mapreduce.inputs.stored.imported_rows import Exported, RowBuilder, TableRow
-from gateway.mapreduce.inputs.stored.lookups import Lookups
 from gateway.mapreduce.inputs.stored.row_fields import Columns
-from gateway.mapreduce.inputs.stored.stored_view import StoredView
+from gateway.mapreduce.inputs.stored.stored_view import StoredView, stored_kind
 from gateway.meaning import base_unit, unit_name
 from gateway.observations.formats.reading import kind_name
 from gateway.observations.formats.values import unit_of
 from gateway.observations.readings import is_event
 from gateway.storage.import_records.tables import ImportedTable
-from gateway.tables.columns.views import Wanted, must_state_records, needs_rows, unconverted, view
+from gateway.tables.columns.views import Wanted, find_column, must_state_records, unconverted, view
 from gateway.tables.layout import Field, Layout
 from gateway.tables.parsing.cells import EMPTY_CELLS, value_parser
 
@@ -43,25 +44,29 @@ Watch = Callable[[Iterable[Record]], Iterable[object]]
 class RowView:
     """Like `StoredView`, with the rest of each imported row."""
 
-    def __init__(
-        self, tables: Sequence[ImportedTable], wanted: Wanted, stored: StoredView, lookups: Lookups
-    ) -> None:
+    def __init__(self, tables: Sequence[ImportedTable], wanted: Wanted, stored: StoredView) -> None:
         self._stored = stored
-        self._builder = RowBuilder(tables)
-        self._tables = [_TableView(table, wanted, stored, lookups) for table in tables]
-        self._no_columns = Columns(Layout(), Layout(), lookups)
-        self._event_columns = lru_cache(maxsize=1024)(lambda names: _event_columns(names, lookups))
-        self._may_select_tables = needs_rows("readings", wanted, names_columns=True)
+        with_rows = [table for table in tables if table.devices]
+        self._builder = RowBuilder(with_rows)
+        declarations.check_columns([table.layout for table in with_rows], wanted)
+        self._tables = [_TableView(table, wanted, stored) for table in with_rows]
+        self._selecting = [] if stored.needs_columns else _selecting_columns(tables, wanted)
 
     def records(self, file: BinaryIO, selection: Selection, watch: Watch) -> Iterator[Record]:
         """The selected records in a file of `SplitReader`. Raises BadFile."""
+        for record in self._records(file, selection, watch):
+            if self._selecting and not any(name in record.fields for name in self._selecting):
+                raise declarations.tables_question(self._selecting[0])
+            yield record
+
+    def _records(self, file: BinaryIO, selection: Selection, watch: Watch) -> Iterator[Record]:
         takes = selection.takes()
         joinable = []
         for observation in observations_in(file):
             if self._builder.may_join(observation.id.device, observation.kind):
                 joinable.append(observation)
             else:
-                yield from map(self._watched, self._stored.selected([observation], takes))
+                yield from map(_with_event_columns, self._stored.selected([observation], takes))
 
         instant = attrgetter("id.device", "t_event", "id.sequence")
         labels: dict[str, dict[str, Any]] = {}  # of each device's latest row
@@ -81,49 +86,70 @@ class RowView:
                         if is_gap_record(record):
                             cells = labels_of_series.get((device, row.kind), labels.get(device, {}))
                             record.fields = cells | record.fields
-                        yield self._watched(record)
+                        yield _with_event_columns(record)
 
-    def _watched(self, record: Record) -> Record:
-        """Make a record of no table report the names that it lacks. An event has its whole row."""
-        if is_event(record.payload):
-            cells = {name: cell for name, cell in record.fields.items() if name not in record.added_fields}
-            names = tuple(cells)
-            return self._event_columns(names).attached(record, lambda field: cells[names[field.at]])
-        if self._may_select_tables:
-            return self._no_columns.attached(record, [])
+
+def check_computed_kinds(tables: Sequence[ImportedTable], wanted: Wanted, known: ImportedNames) -> None:
+    """Raise BadFile if the job selects imported series by a name that the gateway did not see."""
+    known_names = {alias.name for alias in known.kinds}
+    for alias in imported_kinds(tables, wanted.kind_names):
+        if alias.name not in known_names and alias.kind != stored_kind(alias.name):
+            raise BadFile(
+                f"the job computes the kind {alias.name!r}, which an import stored as {alias.kind!r}",
+                hint=f"add `kinds=[{alias.name!r}]` to its Job(...) or Observations(...)",
+            )
+
+
+def _selecting_columns(tables: Sequence[ImportedTable], wanted: Wanted) -> list[str]:
+    """The names that would limit a job to the tables that have them, if it declared them and read rows."""
+    if not wanted.has_code or not (wanted.rows or wanted.has_open_records):
+        return []
+    names = []
+    for layout in (table.layout for table in tables):
+        roles = (layout.device, layout.kind, layout.unit, *layout.time)
+        fields = (find_column(layout, name) for name in (*wanted.columns, *wanted.mentions))
+        names += [field.name for field in fields if field and field.at not in roles]
+    return names
+
+
+def _with_event_columns(record: Record) -> Record:
+    """Let an event, which has its whole row, find a column under any spelling."""
+    if not is_event(record.payload):
         return record
+    cells = {name: cell for name, cell in record.fields.items() if name not in record.added_fields}
+    names = tuple(cells)
+    return _event_columns(names).attached(record, lambda field: cells[names[field.at]])
 
 
-def _event_columns(names: tuple[str, ...], lookups: Lookups) -> Columns:
-    layout = Layout(names=names, columns=tuple(Field(name, at) for at, name in enumerate(names)))
-    return Columns(layout, layout, lookups)
+@lru_cache(maxsize=1024)
+def _event_columns(names: tuple[str, ...]) -> Columns:
+    return Columns(Layout(names=names, columns=tuple(Field(name, at) for at, name in enumerate(names))))
 
 
 class _TableView:
     """How one job reads the rows of one table."""
 
-    def __init__(self, table: ImportedTable, wanted: Wanted, stored: StoredView, lookups: Lookups) -> None:
+    def __init__(self, table: ImportedTable, wanted: Wanted, stored: StoredView) -> None:
         self._table = table
         self.is_wide = table.layout.wide
         self._wanted = wanted
         self._stored = stored
         self._layout = layout = view(table.layout, wanted)
-        self._must_state_records = must_state_records(table.layout, wanted)
+        self._is_checked = False
         self._by_row = table.layout.wide and not layout.wide
         """Whether the job gets one record for a row that has a column for each kind."""
-        self._columns = Columns(
-            unconverted(table.layout) if wanted.keeps_units else table.layout, layout, lookups
-        )
-        self._lookups = lookups
+        self._columns = Columns(unconverted(table.layout) if wanted.keeps_units else table.layout)
         self._values = table.value_columns()
         fields = layout.named if layout.wide else (*layout.fields, *layout.named)
-        self._named = [field for field in fields if field.name in (*wanted.columns, *wanted.words)]
+        self._named = [field for field in fields if field.name in wanted.columns]
         parsed_fields = fields if self._by_row else self._named
         self._parsers = {field: value_parser(layout, field) for field in parsed_fields}
         self._aggregated = {field.at for field in self._named if field.name in wanted.aggregated}
         self._inspected = {field.at for field in self._named if field.name in wanted.inspected}
         value_positions = {field.at for field in self._values.values()}
         self._named_values = {field.at for field in self._named if field.at in value_positions}
+        self._mentioned = declarations.mentioned_columns(table.layout, wanted)
+        self._read_values = self._named_values | {field.at for field in self._mentioned} & value_positions
 
     def records(
         self,
@@ -142,19 +168,26 @@ class _TableView:
                         raise BadFile(row.uncertainty())
                     reading = self._in_file_unit(observations[exported], row)
                     value = reading.value
-                    if "value" in self._wanted.attributes and takes(reading):
-                        planned = self._reading(observations[exported], row)
-                        if unit_of(planned.fields) != unit_of(reading.fields):
-                            self._lookups.note_conflict(field.name, "the unit of the values")
                     reading.add_field(field.name, value)
                     list(watch([reading]))
                     return value
             return self._columns.parser(field)(row.cells[field.at])
 
         for record in self._with_named_cells(row, observations, takes, watch):
-            if self._must_state_records:  # only now is it certain that the job selects this table
-                raise records_question()
+            if not self._is_checked:  # only now is it certain that the job selects this table
+                self._check_declarations()
             yield self._columns.attached(record, cell)
+
+    def _check_declarations(self) -> None:
+        self._is_checked = True
+        table, wanted = self._table, self._wanted
+        if must_state_records(table.layout, wanted):
+            raise declarations.records_question(wanted)
+        declarations.check_series_columns(table.layout, wanted)
+        for field in self._mentioned:
+            # Declaring it gives the readings the file's unit, and makes the job check that unit.
+            if field.at in table.is_whole and not wanted.keeps_units:
+                raise declarations.column_question(field.name, "whose unit the import has converted")
 
     def _with_named_cells(
         self,
@@ -251,7 +284,7 @@ class _TableView:
 
     def _check(self, row: TableRow, selected: list[int]) -> None:
         """Raise BadFile if the job combines readings of an uncertain row, or needs the text of a time."""
-        if row.is_uncertain and self._named_values and len(self._named_values.union(selected)) > 1:
+        if row.is_uncertain and self._read_values and len(self._read_values.union(selected)) > 1:
             raise BadFile(row.uncertainty())
         self._check_times(self._named)
 

@@ -175,18 +175,18 @@ class ImportedNames(msgspec.Struct, frozen=True, omit_defaults=True):
 
     def needs_rows(self, wanted: Wanted) -> bool:
         """Whether the job needs rebuilt rows. Aggregates of single columns do not need them."""
-        if wanted.rows and self.has_wide_tables:
+        # Only a row shows whether a job must state its records.
+        may_be_asked = wanted.has_open_records and (wanted.has_code or bool(self.kind_columns))
+        if (wanted.rows or may_be_asked) and self.has_wide_tables:
             return True
-        # Only a row shows whether such a job must state its records.
-        may_be_asked = wanted.has_open_records and not {"kind", "value"}.isdisjoint(wanted.attributes)
-        for name in (*wanted.columns, *wanted.words):
+        for name in wanted.columns:
             if name in self.row_columns:
                 return True
             # A gap record gets its key from the row before it.
             is_label = wanted.gaps and name not in wanted.aggregated
             if is_label and any(name in table.columns for table in self.long_tables):
                 return True
-            if name in self.kind_columns and (may_be_asked or name not in wanted.separable):
+            if name in self.kind_columns and name not in wanted.separable:
                 return True
         return False
 

@@ -54,7 +54,7 @@ def _is_converted(heading: str) -> bool:
 
 def _is_wanted(alias: ImportedKind, wanted: Wanted) -> bool:
     """Whether the job selects this name as a kind, or aggregates it as a column of readings."""
-    if alias.name in wanted.kinds:
+    if alias.name in wanted.kind_names:
         return True
     return alias.name in wanted.aggregated and not alias.field
 
@@ -98,9 +98,9 @@ class StoredView:
         self._event_kinds = {alias.name for alias in self._imported if alias.field}
         self._kinds = dict(imported.full_kinds)
         """The job's name for each stored kind that it does not name directly."""
-        for name in wanted.kinds:
+        for name in wanted.kind_names:
             kind = stored_kind(name)
-            if kind not in wanted.kinds and not self._has_label(name):
+            if kind not in wanted.kind_names and not self._has_label(name):
                 self._kinds[kind] = name
         self.naming = lru_cache(maxsize=1024)(self._find_naming)
         self._sources = lru_cache(maxsize=1024)(self._find_sources)
@@ -180,12 +180,12 @@ class StoredView:
 
     def _find_naming(self, device: str, kind: str) -> Naming:
         for imported in self._imported:
-            if imported.covers(device, kind) and kind not in self._wanted.kinds:
+            if imported.covers(device, kind) and kind not in self._wanted.kind_names:
                 unit = ""
                 if _is_converted(imported.name):
                     _, heading_unit = kind_and_unit(imported.name)
                     unit = unit_name(heading_unit)
-                name = imported.name if imported.name in self._wanted.kinds else kind
+                name = imported.name if imported.name in self._wanted.kind_names else kind
                 return Naming(name, unit, imported.field)
         return Naming(self._kinds.get(kind, kind))
 

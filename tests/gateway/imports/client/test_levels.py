@@ -36,7 +36,7 @@ def own(job):
         (ready_made("count"), [3], True),
         (ready_made("count", {"sum": "count", "by": "device,observationLevel"}), [2, 3], False),
         (ready_made("count", {"since": "2025-05-01T05:01Z"}), [2], False),
-        (own("Job(lambda r: [('n', r.fields['count'])], lambda _, counts: sum(counts))"), [5], False),
+        (own("Job(lambda r: [('n', r.fields['count'])], lambda _, v: sum(v), records='rows')"), [5], False),
     ],
 )
 def test_a_count_of_both_levels_gets_a_warning(run, source, last_cells, warns):

@@ -12,7 +12,7 @@ from gateway.mapreduce import JobFailed, JobSource, MinMax
 from gateway.mapreduce.columnar import grouping, states
 from gateway.mapreduce.columnar.batch import Batch, Texts, Values
 from gateway.mapreduce.columnar.scan import scan
-from gateway.mapreduce.compute import input_size, map_attempt, map_output, tasks
+from gateway.mapreduce.compute import input_size, map_attempt, map_input, map_output, tasks
 from gateway.mapreduce.compute.scratch import DiskScratch, MemoryScratch
 from gateway.mapreduce.data import keys
 from gateway.mapreduce.executors.local import run_local
@@ -213,7 +213,7 @@ def test_the_row_path_starts_again_if_duckdb_runs_out_of_memory(tmp_path, monkey
         yield from scan(database, *arguments, **options)
         database.execute("SET memory_limit = '8MB'; CREATE TABLE large AS FROM range(100_000_000)")
 
-    monkeypatch.setattr(map_attempt, "scan", exhausting)
+    monkeypatch.setattr(map_input, "scan", exhausting)
     result = run_local(source(MEAN.replace("Mean", "Sum")), table(tmp_path, ["a,t,1,2\n", "a,t,2,3\n"]))
     assert list(result.rows()) == [(("a",), {"m": 5})]
     assert result.facts.slow_reads == {"memory_mb = 512 is too little for whole columns": 2}

@@ -1,0 +1,130 @@
+"""Stops a job with functions if its result depends on something that it has not declared.
+
+Each error has the lines to add. `Wanted.mentions` are the job's undeclared strings. One of them may be a
+label, or the name of a kind or a column. Only the user knows which, so it leads to an error, and never to
+another result.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from pathlib import Path
+
+from gateway.mapreduce.data.records import Record
+from gateway.mapreduce.inputs.row_kinds import stored_kinds_called
+from gateway.mapreduce.inputs.splits import BadFile, InputPlan
+from gateway.meaning import key_of, unit_name
+from gateway.tables.columns.views import Wanted, find_column, is_generic_kind, must_state_records
+from gateway.tables.layout import Field, Layout
+
+
+def check_files(plan: InputPlan, wanted: Wanted) -> None:
+    """Raise BadFile if the job must declare more to read these files."""
+    tables = []
+    for path, layout in zip(plan.read_paths, plan.layouts, strict=True):
+        if layout and not layout.has_payloads:
+            if must_state_records(layout, wanted):
+                raise records_question(wanted, path)
+            if (
+                is_generic_kind(layout.kind_name)
+                and "temperature" in wanted.mentions
+                and not wanted.kind_names
+            ):
+                choices = {
+                    _line("kinds", "temperature"): "they are temperatures",
+                    _line("kinds", layout.kind_name): "they keep their kind",
+                }
+                raise _question(f"the readings have the kind {layout.kind_name!r}", choices, path)
+            check_series_columns(layout, wanted, layout.added_to_device)
+            tables.append(layout)
+    check_columns(tables, wanted)
+
+
+def records_question(wanted: Wanted, file: Path | None = None) -> BadFile:
+    """The error for a job that must state its `records`."""
+    reads = (
+        "the job has not said which it takes"
+        if wanted.has_code
+        else "the job reads both a column and `value`"
+    )
+    choices = {
+        'records="rows"': "one record for each row, so a column counts once; read it from record.fields",
+        'records="readings"': "one record for each reading, so a column counts once for each reading",
+    }
+    return _question(f"the table can be read by row or by reading, and {reads}", choices, file)
+
+
+def with_checked_kinds(records: Iterable[Record], wanted: Wanted) -> Iterator[Record]:
+    """Yield the records. Raises BadFile at a kind that the job spells in another way."""
+    checked = {*wanted.kinds, *wanted.compared_kinds}
+    for record in records:
+        if record.kind not in checked:
+            checked.add(record.kind)
+            _check_spelling(record.kind, wanted)
+        yield record
+
+
+def mentioned_columns(layout: Layout, wanted: Wanted) -> list[Field]:
+    """The columns that the job may read without having declared them."""
+    names = [name for name in wanted.mentions if name not in wanted.compared_kinds]
+    return list(filter(None, (find_column(layout, name) for name in names)))
+
+
+def check_columns(layouts: Sequence[Layout], wanted: Wanted) -> None:
+    """Raise BadFile if the job mentions a column that it would get in another unit by declaring it."""
+    units: dict[str, str] = {}
+    for layout in layouts:
+        kinds = {field.at: field.name for field in layout.fields} if layout.wide else {}
+        for field in mentioned_columns(layout, wanted):
+            if field.at in kinds and not wanted.rows:  # a record that is a reading has checked units
+                continue
+            unit = unit_name(field.unit)
+            differs = bool(unit) and units.setdefault(field.name, unit) != unit
+            is_converted = kinds.get(field.at) in layout.units or (field.at == layout.unit and layout.units)
+            if (differs or (kinds and is_converted)) and not wanted.keeps_units:
+                raise column_question(field.name, "which has several units")
+
+
+def check_series_columns(layout: Layout, wanted: Wanted, separating: Collection[int] = ()) -> None:
+    """Raise BadFile if the job mentions a column that decides about its series, and has not declared it."""
+    for field in mentioned_columns(layout, wanted):
+        if field.at in separating:
+            raise column_question(field.name, "which is otherwise part of the devices' names")
+        if wanted.gaps and field.at not in (layout.device, layout.kind):
+            raise column_question(field.name, "which a time-weighted job needs in advance")
+
+
+def column_question(name: str, why: str) -> BadFile:
+    choices = {_line("columns", name): "its functions read this column"}
+    return _question(f"the job has not declared the column {name!r}, {why}", choices)
+
+
+def tables_question(name: str) -> BadFile:
+    choices = {
+        f'records="rows", {_line("columns", name)}': "only the rows of the tables with this column",
+        'records="readings"': "all readings, also those without it",
+    }
+    return _question(f"only some of the stored records have the column {name!r}", choices)
+
+
+def _check_spelling(kind: str, wanted: Wanted) -> None:
+    for name in wanted.mentions:
+        if name != kind and key_of(name) and stored_kinds_called(name, [kind]):
+            choices = {_line("kinds", name): "records get this spelling"}
+            if wanted.kinds or name in wanted.compared_kinds:  # declaring it would not rename the kind
+                choices = {}
+            choices[_line("columns", name)] = "it is a column in record.fields"
+            choices[_line("kinds", kind)] = f"the job compares kinds only with {kind!r}"
+            raise _question(f"the job has the text {name!r}, but the kind is spelled {kind!r}", choices)
+
+
+def _line(declaration: str, name: str) -> str:
+    return f"{declaration}={json.dumps([name], ensure_ascii=False)}"
+
+
+def _question(problem: str, choices: dict[str, str], file: Path | None = None) -> BadFile:
+    width = max(map(len, choices))
+    lines = "".join(f"\n  {line:{width}}  {meaning}" for line, meaning in choices.items())
+    which = "one of these" if len(choices) > 1 else "this"
+    return BadFile(f"{problem}. Add {which} to its Job(...) or Observations(...):{lines}", file=file)
