@@ -20,7 +20,7 @@ import msgspec
 from redis.cluster import RedisCluster
 
 import birdhouse as api
-from tests.compat import paused_store, small_records
+from tests.compat import job_sources, paused_store, small_records
 from tests.compat.interface import INPUTS, LAST_INTERFACE, PARTS, RELEASED, birdhouse, keys, released
 from tests.compat.named_service import record_named_service
 from tests.compat.packed_service import record_packed_service
@@ -59,6 +59,7 @@ def main(release):
         write_facts(name, facts)
     (target / small_records.FILE).write_text(small_records.small_records())
     (target / paused_store.FILE).write_text(paused_store.paused_store())
+    (target / job_sources.FILE).write_bytes(job_sources.job_sources())
     with tempfile.TemporaryDirectory() as scratch, chdir(shutil.copytree(INPUTS, Path(scratch, "inputs"))):
         for kind in STORES:
             record_store(Path(kind))

@@ -119,6 +119,8 @@ class _Unpickler(pickle.Unpickler):
     def find_class(self, module: str, name: str) -> Any:
         if module.startswith("cloudpickle") and name == "subimport":  # it restores a reference to a module
             return self._module
+        if module.startswith("underlay.data."):  # in the job logs of 0.11.0 or earlier
+            module = module.replace("underlay.data", "gateway", 1)
         return attrgetter(name)(self._module(module))
 
     def _module(self, name: str) -> ModuleType:
