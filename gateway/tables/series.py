@@ -76,11 +76,6 @@ from underlay.errors import InputError
 _SAMPLED_FILES_MAX = 16
 
 
-def layout_of(path: Path, options: TableOptions) -> Layout:
-    """The layout of a table that is read alone. Raises InputError."""
-    return layouts_of([path], options)[0]
-
-
 def layouts_of(paths: Sequence[Path], options: TableOptions) -> list[Layout]:
     """The layouts of tables that are read together, with their open questions. Raises InputError."""
     return in_one_unit(paths, apart(paths, meanings_of(paths, options), options), options)

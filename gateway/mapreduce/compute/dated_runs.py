@@ -9,13 +9,13 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from itertools import chain
 from pathlib import Path
-from typing import Any, cast
+from typing import Any
 
 import numpy as np
 from msgspec.structs import replace
 
 from gateway.mapreduce.columnar.scan import Wanted, scan
-from gateway.mapreduce.compute.files import records_of_file
+from gateway.mapreduce.compute.files import records_of_table
 from gateway.mapreduce.compute.input_size import is_large_enough
 from gateway.mapreduce.data.records import Record, UnnumberedRow
 from gateway.mapreduce.inputs.splits import FileSplit, InputPlan, Selection, as_one_split
@@ -60,7 +60,7 @@ def gap_records(split: FileSplit, wanted: views.Wanted) -> Iterator[Record]:
         ends = layout.gaps_after
         if wanted.has_code or set(wanted.columns).difference(wanted.aggregated):
             # The job may group by other cells, so a gap record needs those of the reading before it.
-            for record in _records(file, Selection()):
+            for record in records_of_table(file, Selection()):
                 if (record.device, record.kind, record.t_event) in ends:
                     labels[record.device, record.kind, record.t_event] = record.fields
         else:
@@ -117,7 +117,7 @@ def _times(files: list[FileSplit], selection: Selection) -> Iterator[tuple[tuple
     split = as_one_split(files)
     if not has_duckdb() or not is_large_enough(split):
         for number, file in enumerate(files):
-            for record in _records(file, selection):
+            for record in records_of_table(file, selection):
                 yield (number, record.device, record.kind), [record.t_event]
         return
     takes = selection.takes()
@@ -133,7 +133,3 @@ def _times(files: list[FileSplit], selection: Selection) -> Iterator[tuple[tuple
             for number, record in piece.others:
                 if takes(record):
                     yield (number, record.device, record.kind), [record.t_event]
-
-
-def _records(file: FileSplit, selection: Selection) -> Iterator[Record]:
-    return cast("Iterator[Record]", records_of_file(file, selection))

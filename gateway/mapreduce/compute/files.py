@@ -6,7 +6,7 @@ from base64 import b64decode
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from itertools import chain
-from typing import Any, BinaryIO
+from typing import Any, BinaryIO, cast
 
 import msgspec
 
@@ -53,6 +53,11 @@ def records_of_file(
     return chain.from_iterable(
         _selected(file, selection, left_out, has_all_columns, encoding, on_lines) for file in split.files
     )
+
+
+def records_of_table(split: FileSplit, selection: Selection) -> Iterator[Record]:
+    """`records_of_file` for a split that has a layout. Bad rows are ignored."""
+    return cast("Iterator[Record]", records_of_file(split, selection))
 
 
 def _selected(

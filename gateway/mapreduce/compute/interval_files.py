@@ -7,13 +7,11 @@ these are missing rows. The answer travels with the job, as `INTERVAL_PARAMETER`
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Sequence
-from typing import cast
+from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from gateway.mapreduce.compute.files import records_of_file
-from gateway.mapreduce.data.records import Record
+from gateway.mapreduce.compute.files import records_of_table
 from gateway.mapreduce.inputs.intervals import ends_intervals, marked_series, selects
 from gateway.mapreduce.inputs.splits import (
     AmbiguousFile,
@@ -89,7 +87,7 @@ def _ending_files(source: JobSource, plan: InputPlan) -> list[FileSplit]:
         if ends and file.layout.has_payloads and not ends_intervals(file.layout):
             marks = _selected_marks(file, wanted)
         else:
-            marks = {ends} if next(_records(file, job.source), None) else set()
+            marks = {ends} if next(records_of_table(file, job.source), None) else set()
         if True in marks:
             ending.append(file)
         if False in marks:
@@ -113,7 +111,9 @@ def _selected_marks(export: FileSplit, wanted: Wanted) -> set[bool]:
     aliases = [(name, kind) for kind, name in layout.kind_aliases.items()]
     aliases += [(name, kind) for kind, names in layout.value_aliases.items() for name in names]
     as_stored = replace(export, layout=replace(layout, kind_aliases={}, value_aliases={}))
-    series = dict.fromkeys((record.device, record.kind) for record in _records(as_stored, Selection()))
+    series = dict.fromkeys(
+        (record.device, record.kind) for record in records_of_table(as_stored, Selection())
+    )
     marked = set(marked_series(export.file, layout))
     return {(device, kind) in marked for device, kind in series if selects(wanted, aliases, [kind], [device])}
 
@@ -135,17 +135,13 @@ def _steps_s(files: Sequence[FileSplit], selection: Selection) -> list[Counter[f
     steps_s = defaultdict[tuple[str, str], Counter[float]](Counter)
     last_s: dict[tuple[str, str], float] = {}
     for file in files:
-        for record in _records(file, selection):
+        for record in records_of_table(file, selection):
             series = record.device, record.kind
             step_s = abs(record.t_event - last_s.get(series, record.t_event))
             last_s[series] = record.t_event
             if step_s:
                 steps_s[series][step_s] += 1
     return list(steps_s.values())
-
-
-def _records(file: FileSplit, selection: Selection) -> Iterator[Record]:
-    return cast("Iterator[Record]", records_of_file(file, selection))
 
 
 def _question(source: JobSource, problem: str, length: str) -> BadFile:

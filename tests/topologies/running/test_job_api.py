@@ -66,11 +66,12 @@ def test_a_job_object_keeps_the_getters_of_the_fast_path():
     assert (grouping.key_parts[0], grouping.columns[0].value) == (ATTRIBUTES["device"], TIMED)
 
 
-def test_a_job_object_reads_the_same_columns_as_its_file(tmp_path):
+def test_a_job_object_mentions_the_same_columns_as_its_file(tmp_path):
     text = "Observations().where(lambda r: r.fields.get('ok') and r.kind)"
     text += ".key(k=lambda r: r.fields['A b'].lower()).aggregate(n=Count())"
     (tmp_path / "job.py").write_text(f"from birdhouse import Count, Observations\njob = {text}")
-    assert expected_input(source_of(eval(text))) == expected_input(source_of(tmp_path / "job.py"))
+    for job in (eval(text), tmp_path / "job.py"):
+        assert set(expected_input(source_of(job)).wanted.mentions) == {"ok", "A b"}
 
 
 @pytest.mark.parametrize(
