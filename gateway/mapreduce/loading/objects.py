@@ -31,7 +31,7 @@ from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, UNIT_PARAMETER, 
 from underlay.errors import InputError
 
 _PYTHON = f"{sys.version_info.major}.{sys.version_info.minor}"
-_OWN_MODULES = ("gateway.", "underlay.", "cloudpickle.", "copyreg")
+_OWN_MODULES = ("gateway.", "underlay.", "cloudpickle.", "copyreg", "msgspec")
 _NAMES_MAX = 200
 _GETTERS = {**query.ATTRIBUTES, "timed": query.TIMED}
 """Tasks recognize these by identity, so they must not be copied."""
