@@ -61,8 +61,9 @@ _FORMS = (
     rf"{_MONTH}[-_.]{_YEAR}",
     rf"(?P<number>{_DAY}{_DAY}{_YEAR}|{_YEAR}{_MONTH}?|\d\d[-_.]?{_DAY}[-_.]?\d\d)",
 )
-_DATE = re.compile(rf"{_GAP}?(?<!\d)(?:{'|'.join(_FORMS)})(?!\d)", re.IGNORECASE)
-"""A date, with the separator before it. A `number`, such as 2025 or 250301, is often something else."""
+_DATE = rf"{_GAP}?(?<!\d)(?:{'|'.join(_FORMS)})(?!\d)"
+"""A date, with the separator before it. A `number`, such as 2025 or 250301, is often something else.
+Compiling it takes several milliseconds, so that is left to its first use."""
 _SEPARATORS = "-_. "
 
 
@@ -137,7 +138,7 @@ def with_dated_devices(
 
 def _dates(name: str) -> list[re.Match[str]]:
     """The dates in a path. If the file's name has a sure one, a `number` counts only as a whole folder."""
-    dates = list(_DATE.finditer(name))
+    dates = list(re.finditer(_DATE, name, re.IGNORECASE))
     if not any(date.end() > name.rfind("/") and not date["number"] for date in dates):
         return dates
     folders = name.split("/")[:-1]
