@@ -1,7 +1,7 @@
 """Holds the cells of files in DuckDB as they are written. `column_types` converts them.
 
 DuckDB reads the *regular* rows itself. The others go to the *row reader*, which is the Python code in
-`gateway.tables`. A `Stretch` is a run of consecutive rows of one file (`columnar.chunks`).
+`gateway.tables`. A *chunk* is a bounded number of rows in DuckDB (`columnar.chunks`).
 """
 
 from __future__ import annotations
@@ -9,6 +9,8 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterator, Mapping
+from functools import partial
+from itertools import chain
 from typing import Any
 
 import numpy as np
@@ -17,9 +19,8 @@ from msgspec.structs import replace
 from gateway.mapreduce.columnar.batch import Doubles
 from gateway.mapreduce.columnar.cells import Cells
 from gateway.mapreduce.columnar.chunks import (
-    Stretch,
+    Chunk,
     Table,
-    copies_in,
     parquet_chunks,
     reading_errors,
     text_chunks,
@@ -205,19 +206,14 @@ def _load_regular(database: Any, name: str, tables: list[Table], left_out: OnSki
         WHERE NOT is_copy AND {is_data}
     """
     irregular: list[list[Any]] = []
-    for rows, stretches in chunks:
-        lines = [stretch.lines for stretch in stretches]
-        files = np.repeat([stretch.table.number for stretch in stretches], list(map(len, lines)))
-        database.register(
-            "chunk_places", {"file": files, "line": np.concatenate(lines), "is_copy": copies_in(stretches)}
-        )
-        rows.create_view("chunk_rows")
+    for chunk in chunks:
+        places = {"file": chunk.files, "line": chunk.lines, "is_copy": chunk.copies()}
+        database.register("chunk_places", places)
+        chunk.rows.create_view("chunk_rows")
         with reading_errors(tables[0]):
             database.execute(f"{create_or_insert} {selected}")
         create_or_insert = f"INSERT INTO {name}"
-        for stretch in stretches:
-            if not stretch.is_complete:
-                irregular += _irregular_rows(stretch, tables[stretch.table.number].layout, left_out)
+        irregular += _irregular_rows(chunk, tables, left_out)
     return irregular
 
 
@@ -236,22 +232,23 @@ def _is_data(cells: list[str], layout: Layout) -> str:
     return f"if({starts_as_data}, true, NOT {is_blank} AND NOT ({is_header}))"
 
 
-def _irregular_rows(stretch: Stretch, layout: Layout, left_out: OnSkipped) -> Iterator[list[Any]]:
+def _irregular_rows(chunk: Chunk, tables: list[Table], left_out: OnSkipped) -> Iterator[list[Any]]:
     """The cells, file and line of the rows that DuckDB did not get."""
 
-    def on_bad(line: int, why: str) -> None:
-        left_out(f"{stretch.table.split.name} line {line}", why)
+    def report(table: Table, line: int, why: str) -> None:
+        left_out(f"{table.split.name} line {line}", why)
 
-    loaded_lines = set(stretch.lines.tolist())
-    for block in stretch.blocks(np.zeros(len(loaded_lines), bool)):
-        for line, cells in aligned_cells(block, layout, on_bad):
+    for table, blocks, loaded_lines in chunk.unread(np.ones(chunk.size, bool)):
+        layout = tables[table.number].layout  # the chunk's own has `strict_width`
+        on_bad = partial(report, table)
+        for line, cells in chain.from_iterable(aligned_cells(block, layout, on_bad) for block in blocks):
             if layout.copies and layout.copies.has(line):
                 continue
             try:
                 if line not in loaded_lines and not is_filler(cells, layout):
                     # Encoding raises UnicodeError if the row has bytes that could not be decoded.
                     "".join(cells).encode()
-                    yield [*(cell or None for cell in fitted(cells, layout)), stretch.table.number, line]
+                    yield [*(cell or None for cell in fitted(cells, layout)), table.number, line]
             except UnicodeError:
                 on_bad(line, "it is not in the encoding of the lines above; use --encoding")
             except ValueError as error:

@@ -9,7 +9,7 @@ Start with `files`, which runs the steps. On the gateway, `gateway.imports.serve
 - Which device does a dated file or a sheet continue? `earlier_devices`.
 - Which rows keep their error codes? `stored_codes`.
 - How does a row become observations? `tables` defines it, with `event_times` and `remainders`.
-- Where is the fast path? `usual_rows` builds `columns`, with `chunk_cells`, `payloads` and `placeholders`.
+- Where is the fast path? `usual_rows` builds `columns`, with `payloads` and `placeholders`.
 - Which readings are the same? `copies`, by the rule in `gateway.storage.identity`.
 - Do overlapping downloads agree? `downloads`.
 - How are they sent? `sorting`, then `bodies`, then `upload`.

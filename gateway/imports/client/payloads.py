@@ -11,19 +11,20 @@ has a column for each kind. `at` is the index of a column.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from functools import lru_cache
+from itertools import islice, repeat
 from typing import Any, NamedTuple
 
 import numpy as np
 
 from edge.observation import Observation
-from gateway.imports.client.chunk_cells import ChunkCells
 from gateway.imports.client.columns import groups_of, shape_of
 from gateway.imports.client.placeholders import PLACEHOLDERS, CopiedField, is_copied
 from gateway.imports.client.remainders import Remainders
-from gateway.mapreduce.columnar.batch import Mask, Values
+from gateway.mapreduce.columnar.batch import Mask, Texts, Values
+from gateway.mapreduce.columnar.relation import Rows
 from gateway.mapreduce.data.records import Record
 from gateway.meaning import convert
 from gateway.storage.series.block import Coded, Floats, Integers
@@ -97,7 +98,7 @@ class Payloads:
         ]
         self._cached_payload = lru_cache(_CACHED, typed=True)(self._payload)
 
-    def of_column(self, cells: ChunkCells, column: Field) -> ColumnPayloads:
+    def of_column(self, cells: Rows, column: Field) -> ColumnPayloads:
         """Build the payloads of one column. Rows with an invalid payload are cleared in `cells.usual`."""
         values = cells.values[column]
         if self._layout.wide:
@@ -128,7 +129,7 @@ class Payloads:
         firsts, groups = groups_of(*(key[plain] for key in keys))
         # First try templates, if probing each group takes fewer conversions than there are rows.
         if len(firsts) * len(_FLOAT_PROBES) < len(plain):
-            samples = zip(cells.rows(plain[firsts], context), values.whole[plain[firsts]], strict=True)
+            samples = zip(self.cells_of(plain[firsts], context), values.whole[plain[firsts]], strict=True)
             assign(plain, groups, [self._template(column, row, is_whole=whole) for row, whole in samples])
         is_templated = codes != _NO_READING
 
@@ -136,7 +137,9 @@ class Payloads:
         rest = rows[~is_templated[rows]]
         keys += [values.texts.codes, values.numbers.view(np.int64)]
         firsts, groups = groups_of(*(key[rest] for key in keys))
-        samples = zip(cells.rows(rest[firsts], context), _as_python(values.take(rest[firsts])), strict=True)
+        samples = zip(
+            self.cells_of(rest[firsts], context), _as_python(values.take(rest[firsts])), strict=True
+        )
         group_payloads: list[Payload | None] = []
         for row, value in samples:
             if value:
@@ -156,6 +159,13 @@ class Payloads:
         payload_numbers = np.array([*(payload.number for payload in payloads), 0.0])
         numbers = np.where(is_templated, values.numbers, payload_numbers[codes])
         return ColumnPayloads(column, payloads, codes, numbers, copied)
+
+    def cells_of(self, rows: Integers, texts: dict[int, Texts]) -> Iterator[tuple[str, ...]]:
+        """Return the cells of some rows. Columns that are not in `texts` are empty."""
+        columns: list[Iterable[str]] = [repeat("")] * len(self._layout.names)
+        for at, column in texts.items():
+            columns[at] = cells_at(column, rows)
+        return islice(zip(*columns, strict=False), len(rows))
 
     def _are_plain(self, values: Values) -> Mask:
         """Which numbers can use a template. Zero cannot: a conversion between equal units drops its sign."""
@@ -201,6 +211,10 @@ class Payloads:
         if layout.wide:
             return self._encode(kind, {"value": value} | fields)
         return self._encode(kind, fields | {column.name: value})
+
+
+def cells_at(texts: Texts, rows: Integers) -> Iterator[str]:
+    return map(texts.values.__getitem__, texts.codes[rows].tolist())
 
 
 def kind_of(column: Field, cells: list[str], layout: Layout) -> str:

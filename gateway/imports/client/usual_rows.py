@@ -1,7 +1,8 @@
 """The fast path of an import: converts the usual rows of a table a column at a time.
 
-A row is *usual* if its cells need no special handling. Other rows, such as those with an invalid time, go to
-the row reader, which is slower and defines the correct result.
+A row is *usual* if its cells need no special handling (`gateway.mapreduce.columnar.relation`), and the store
+accepts them. Other rows, such as those with an invalid time, go to the row reader, which is slower and
+defines the correct result.
 
 Parts of that result depend on the order of the rows: the first spelling of a name, the first unit of a
 series, and whether a time lies among earlier ones. So before the row reader takes an unusual row, `catch_up`
@@ -21,26 +22,28 @@ from operator import attrgetter, itemgetter
 from typing import Any, NamedTuple
 
 import numpy as np
+from msgspec.structs import replace
 
 from edge.observation import Observation
-from gateway.imports.client.chunk_cells import ChunkCells, cells_at
-from gateway.imports.client.columns import Columns, gathered, groups_of, shape_of
-from gateway.imports.client.payloads import ColumnPayloads, Payloads, kind_of
+from gateway.imports.client.columns import FACTS, Columns, gathered, groups_of, shape_of
+from gateway.imports.client.payloads import ColumnPayloads, Payloads, cells_at, kind_of
 from gateway.imports.client.remainders import Remainders
 from gateway.mapreduce.columnar.batch import Mask
 from gateway.mapreduce.columnar.chunks import Chunk, Table, parquet_chunks, reading_errors, text_chunks
-from gateway.mapreduce.columnar.scan import without_lines
+from gateway.mapreduce.columnar.relation import Relation, Rows
 from gateway.mapreduce.data.records import Record
 from gateway.mapreduce.inputs.splits import FileSplit
 from gateway.observations.formats.reading import kind_name
 from gateway.observations.readings import GAP_PAYLOAD
-from gateway.observations.validation import NAME
+from gateway.observations.validation import EVENT_S_MAX, NAME, SEQUENCE_MAX, UNNUMBERED
 from gateway.storage.import_records.tables import REMAINDER_KIND
 from gateway.storage.series.block import Coded, Integers
 from gateway.storage.series.shapes import Shape
 from gateway.tables.database import has_duckdb
 from gateway.tables.layout import Layout
-from gateway.tables.parsing.rows import checked_name, device_of
+from gateway.tables.parsing.cells import value_parser
+from gateway.tables.parsing.error_codes import possible_codes
+from gateway.tables.parsing.rows import checked_name
 
 FILE_BYTES_MIN = 16_000
 """The row reader is faster for a smaller file."""
@@ -48,6 +51,8 @@ CHUNK_CELLS = 1 << 20
 _CHUNK_BYTES = 16 << 20
 _FIRST_ROWS = 1000
 """The first chunk is small, because the times are also read as text until their type is known."""
+_CELL_LETTERS_MAX = 1000
+"""With longer cells, a remainder might exceed the size of a payload."""
 
 
 class Conversion(NamedTuple):
@@ -72,7 +77,8 @@ def has_usual_rows(table: FileSplit, layout: Layout) -> bool:
 
 def read_by_column(database: Any, split: FileSplit, conversion: Conversion) -> Iterator[Columns]:
     """All readings and remainders of a table that `has_usual_rows`, in no particular order."""
-    table = Table(0, split, conversion.layout)
+    # Error codes stay numbers here, so that `_may_have_code` finds their rows.
+    table = Table(0, split, replace(conversion.layout.keeping_codes(), gaps=conversion.layout.wide))
     full_chunk_rows = max(1, CHUNK_CELLS // len(table.layout.names))
     rows_max = min(_FIRST_ROWS, full_chunk_rows)
     if table.layout.container == "parquet":
@@ -80,26 +86,25 @@ def read_by_column(database: Any, split: FileSplit, conversion: Conversion) -> I
     else:
         chunks = text_chunks(database, [table], lambda: rows_max, _CHUNK_BYTES)
     for chunk in chunks:
-        rows = sum(len(stretch.lines) for stretch in chunk.stretches)
         size_bytes = 1  # avoids a division by zero
-        for columns in _read_chunk(database, chunk, rows, conversion):
+        for columns in _read_chunk(database, chunk, conversion):
             size_bytes += int(columns.shape_bytes().sum())
             yield columns
         # Size the next chunk from this one, because Parquet does not tell how long its cells are.
-        rows_max = min(full_chunk_rows, 1 + rows * _CHUNK_BYTES // size_bytes)
+        rows_max = min(full_chunk_rows, 1 + chunk.size * _CHUNK_BYTES // size_bytes)
 
 
-def _read_chunk(database: Any, chunk: Chunk, size: int, conversion: Conversion) -> Iterator[Columns]:
+def _read_chunk(database: Any, chunk: Chunk, conversion: Conversion) -> Iterator[Columns]:
     rows = None
-    if size:
+    if chunk.size:
         # Very long cells may not fit into the database.
-        with suppress(MemoryError), reading_errors(chunk.stretches[0].table):
+        with suppress(MemoryError), reading_errors(chunk.tables[0]):
             rows = _UsualRows(database, chunk, conversion)
     if rows is None:
         # Free the database's memory, and give the whole chunk to the row reader.
         for (name,) in database.sql("select table_name from duckdb_tables()").fetchall():
             database.execute(f"drop table {name}")
-        yield from gathered(_unusual(chunk, np.zeros(size, bool), conversion.read_rows))
+        yield from gathered(_unusual(chunk, np.zeros(chunk.size, bool), conversion.read_rows))
         return
     read_rows = partial(conversion.read_rows, before_row=rows.catch_up)
     yield from gathered(_unusual(chunk, rows.usual, read_rows))
@@ -107,15 +112,8 @@ def _read_chunk(database: Any, chunk: Chunk, size: int, conversion: Conversion) 
 
 
 def _unusual(chunk: Chunk, usual: Mask, read: Callable[..., Iterator[Observation]]) -> Iterator[Observation]:
-    for stretch in chunk.stretches:
-        # Cut this stretch's part off the mask. `taken` marks the rows that the fast path converts.
-        taken, usual = np.split(usual, [len(stretch.lines)])
-        if stretch.is_complete and taken.all():
-            continue
-        taken_lines = stretch.lines[taken]
-        for block in stretch.blocks(~taken):
-            blocks, skipped = without_lines(block, taken_lines)
-            yield from read(blocks, skipped=skipped)
+    for _, blocks, skipped in chunk.unread(usual):
+        yield from read(blocks, skipped=skipped)
 
 
 class _PendingNote(NamedTuple):
@@ -139,14 +137,29 @@ class _UsualRows:
         texts = [*remainders.name_columns, *remainders.other_columns, *payloads.context]
         if remainders.needs_time_cells:
             texts += layout.time
-        self._cells = cells = ChunkCells(database, chunk, layout, texts, keeps_values=remainders.may_convert)
+        columns = [field for field in layout.fields if layout.wide or field == layout.value]
+        self._cells = cells = Rows(
+            Relation(database, chunk),
+            columns,
+            texts,
+            spare_texts=[field.at for field in columns if remainders.may_convert],
+            letters_max=_CELL_LETTERS_MAX,
+        )
+        cells.usual &= ~chunk.copies() & ~self._may_have_code(texts)
+        cells.usual &= (cells.t_event >= 0) & (cells.t_event <= EVENT_S_MAX)
+        self._facts = np.zeros(cells.size, FACTS)
+        self._facts["t_event"], self._facts["t_gen"] = cells.t_event, cells.t_gen
+        self._facts["sequence"] = UNNUMBERED
+        if layout.sequence >= 0:
+            cells.usual &= (cells.sequence >= 0) & (cells.sequence <= SEQUENCE_MAX)
+            self._facts["sequence"] = np.where(cells.usual, cells.sequence, 0)
 
         names = {at: cells.texts(at) for at in remainders.name_columns}
         keys = [column.codes for column in names.values()]
         # The column of zeros gives a single source if the table has no name columns.
         firsts, self._source = groups_of(np.zeros(cells.size, np.int64), *keys)
-        self._source_cells = [list(row) for row in cells.rows(firsts, names)]
-        self._devices = [_device_of(row, layout) for row in self._source_cells]
+        self._source_cells = [list(row) for row in payloads.cells_of(firsts, names)]
+        self._devices = list(cells_at(cells.device, firsts))
         self._stored_devices = list(map(remainders.device_name, self._devices))
         has_valid_name = np.array([bool(NAME.match(name)) for name in self._stored_devices])
         cells.usual &= has_valid_name[self._source]
@@ -167,7 +180,7 @@ class _UsualRows:
             rows_above = self._lines.searchsorted(line)
             rows = self._rows[recorded_rows:rows_above]
             devices = map(self._devices.__getitem__, self._source[rows].tolist())
-            times_s = self._cells.facts["t_event"][rows].tolist()
+            times_s = self._cells.t_event[rows].tolist()
             self._may_repeat += map(self._remainders.may_repeat, devices, times_s)
 
     def columns(self) -> Iterator[Columns]:
@@ -181,7 +194,7 @@ class _UsualRows:
             firsts, groups = groups_of(self._source[rows])
             kinds = [readings.payloads[code].reading.kind for code in readings.codes[rows[firsts]].tolist()]
             devices = [self._stored_devices[source] for source in self._source[rows[firsts]].tolist()]
-            facts = self._cells.facts.take(rows)
+            facts = self._facts.take(rows)
             facts["number"] = readings.numbers[rows]
             series = Coded.of(zip(devices, kinds, strict=True))
             yield Columns(series.take(groups), readings.shapes(rows), facts)
@@ -189,13 +202,31 @@ class _UsualRows:
             yield from self._gap_columns()
         yield self._remainder_columns()
 
+    def _may_have_code(self, texts: list[int]) -> Mask:
+        """Which rows have a number that may be an error code. That depends on the kind and on the store."""
+        layout, cells = self._layout, self._cells
+        codes = possible_codes(layout)
+        are_negative = max(codes, default=-1) < 0
+        has_code = np.zeros(cells.size, bool)
+        for field in layout.fields:
+            if field in cells.values:
+                has_code |= np.isin(cells.values[field].numbers, codes)
+            elif field.at in texts:
+                column = cells.texts(field.at)
+                parse = value_parser(layout.keeping_codes(), field)
+                suspects = [cell for cell in column.values if not are_negative or "-" in cell or "−" in cell]
+                coded_cells = {cell for cell in suspects if parse(cell) in codes}
+                if coded_cells:
+                    has_code |= column.test(coded_cells.__contains__)
+        return has_code
+
     def _gap_columns(self) -> Iterator[Columns]:
         """The gap records of a wide table (`gateway.mapreduce.inputs.markers`)."""
         shape, number = shape_of(GAP_PAYLOAD)
         for column in self._cells.values:
             rows = np.flatnonzero(self.usual & self._cells.markers(column))
             if len(rows):
-                facts = self._cells.facts.take(rows)
+                facts = self._facts.take(rows)
                 facts["number"] = number
                 series = Coded.of((device, kind_name(column.name)) for device in self._stored_devices)
                 yield Columns(series.take(self._source[rows]), Coded.of([shape] * len(rows)), facts)
@@ -237,7 +268,7 @@ class _UsualRows:
 
     def _note_times(self) -> None:
         remainders = self._remainders
-        times_s = self._cells.facts["t_event"][self._rows]
+        times_s = self._cells.t_event[self._rows]
         remainders.note_span(float(times_s.min()), float(times_s.max()))
         if remainders.needs_time_cells:
             time_cells = cells_at(self._cells.texts(self._layout.time[0]), self._rows)
@@ -265,7 +296,7 @@ class _UsualRows:
         payloads = map(self._remainders.payload, fields, self._sorted_checksums(rows))
         shapes = Coded.of(map(Shape, payloads))
 
-        facts = self._cells.facts.take(rows)
+        facts = self._facts.take(rows)
         facts["t_gen"] = facts["t_event"]
         series = Coded.of((device, REMAINDER_KIND) for device in self._stored_devices)
         return Columns(series.take(self._source[rows]), shapes, facts)
@@ -322,11 +353,3 @@ class _UsualRows:
                 values = [record.value]
             checksums += self._remainders.checksums(record, values)
         return np.array(checksums, np.int64)[groups]
-
-
-def _device_of(cells: list[str], layout: Layout) -> str:
-    if layout.tags or layout.device_prefix:
-        with suppress(ValueError):
-            return checked_name(device_of(cells, layout))
-        return ""  # an invalid name, so the row goes to the row reader
-    return device_of(cells, layout)

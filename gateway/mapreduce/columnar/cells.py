@@ -21,6 +21,8 @@ import numpy as np
 from gateway.mapreduce.columnar.batch import NO_TEXT, Integers, Texts, Values
 
 T = TypeVar("T")
+Reserved = tuple[float, ...]
+"""Numbers that may have another meaning, such as -999. A cell with one of them counts as text."""
 
 INTEGERS = ("TINYINT", "SMALLINT", "INTEGER", "BIGINT", "UTINYINT", "USMALLINT", "UINTEGER", "UBIGINT")
 _FLOAT, _WHOLE, _TEXT = range(3)
@@ -55,10 +57,10 @@ class Cells:
         self._of_other_cells: list[str] = []
         self._texts: dict[str, Texts] = {}
         self._asked_texts: dict[int, None] = {}
-        self._asked_numbers: dict[tuple[str, str], dict[int, None]] = {}
-        """The columns of each type and decimal sign."""
+        self._asked_numbers: dict[tuple[str, str, Reserved], dict[int, None]] = {}
+        """The columns of each type, decimal sign and reserved numbers."""
         self._fetch_texts: dict[int, Callable[[], Texts]] = {}
-        self._fetch_numbers: dict[tuple[int, str], Callable[[], Values]] = {}
+        self._fetch_numbers: dict[tuple[int, str, Reserved], Callable[[], Values]] = {}
 
     def first_texts(self, at: int, count: int) -> list[str]:
         """The cells of a column of text in the first rows, without the empty ones."""
@@ -73,19 +75,24 @@ class Cells:
         self._asked_texts[at] = None
         return lambda: self._fetch_texts[at]()  # noqa: PLW0108 (`load` adds the entry)
 
-    def ask_numbers(self, at: int, decimal: str) -> Callable[[], Values]:
+    def ask_numbers(self, at: int, decimal: str, reserved: Reserved = ()) -> Callable[[], Values]:
         """Return a function that fetches a column's plain numbers, and the text of its other cells.
 
         An empty cell has neither.
         """
-        self._asked_numbers.setdefault((self.types[at], decimal), {})[at] = None
-        return lambda: self._fetch_numbers[at, decimal]()  # noqa: PLW0108 (`load` adds the entry)
+        self._asked_numbers.setdefault((self.types[at], decimal, reserved), {})[at] = None
+        return lambda: self._fetch_numbers[at, decimal, reserved]()  # noqa: PLW0108 (`load` adds the entry)
 
-    def numbers(self, at: int, decimal: str) -> Numbers:
+    def numbers(self, at: int, decimal: str, reserved: Reserved = ()) -> Numbers:
+        cell = self._cast(at, decimal)
+        return cell._replace(is_text=f"{cell.is_text} or {is_among(cell.number, reserved)}")
+
+    def _cast(self, at: int, decimal: str) -> Numbers:
         column = f"#{at + 1}"
         if self.types[at] in INTEGERS:
             number = self.named(f"{column}::double")
-            return Numbers(number, is_whole=f"{number} is not null", text="''", is_text="false")
+            text = f"{self.named(column)}::varchar"
+            return Numbers(number, is_whole=f"{number} is not null", text=text, is_text="false")
         if self.types[at] == "DOUBLE" and decimal == ".":
             number = self.named(column)
             return Numbers(
@@ -136,8 +143,8 @@ class Cells:
 
     def load(self) -> None:
         self._plan_texts(list(self._asked_texts))
-        for (_, decimal), columns in self._asked_numbers.items():
-            self._plan_numbers(list(columns), decimal)
+        for (_, decimal, reserved), columns in self._asked_numbers.items():
+            self._plan_numbers(list(columns), decimal, reserved)
         stored = ", ".join(f"{expression} as {name}" for expression, name in self._stored.items())
         ((size,),) = self.run(
             f"create or replace temp table chunk_cells as select {stored} from {self.query()}"
@@ -171,14 +178,18 @@ class Cells:
         for n, at in enumerate(columns):
             self._fetch_texts[at] = cache(partial(_texts_of_column, texts, n, len(columns)))
 
-    def _plan_numbers(self, columns: list[int], decimal: str) -> None:
+    def _plan_numbers(self, columns: list[int], decimal: str, reserved: Reserved) -> None:
         if len(columns) <= _SEPARATE_COLUMNS_MAX:
             for at in columns:
-                self._fetch_numbers[at, decimal] = self._ask_values(*self.numbers(at, decimal))
+                self._fetch_numbers[at, decimal, reserved] = self._ask_values(
+                    *self.numbers(at, decimal, reserved)
+                )
             return
-        values = self._stacked([f"#{at + 1}" for at in columns], lambda cells: cells.ask_numbers(0, decimal))
+        values = self._stacked(
+            [f"#{at + 1}" for at in columns], lambda cells: cells.ask_numbers(0, decimal, reserved)
+        )
         for n, at in enumerate(columns):
-            self._fetch_numbers[at, decimal] = partial(_values_of_column, values, n, len(columns))
+            self._fetch_numbers[at, decimal, reserved] = partial(_values_of_column, values, n, len(columns))
 
     def _stacked(self, columns: list[str], ask: Callable[[Cells], Callable[[], T]]) -> T:
         """Fetch the cells of several columns, row by row. Call it before this object's own table exists."""
@@ -270,6 +281,15 @@ def names_in(sql: str) -> list[str]:
 def text_of(at: int) -> str:
     """SQL for a column's cells as the row reader gets them."""
     return f"#{at + 1}::varchar"
+
+
+def is_among(number: str, numbers: Sequence[float]) -> str:
+    """SQL for whether a double is one of some numbers."""
+    if not numbers:
+        return "false"
+    listed = ", ".join(f"'{other!r}'::double" for other in numbers)
+    # Most values are above all error codes, and comparing is faster than searching.
+    return f"({number} <= '{max(numbers)!r}'::double and {number} in ({listed}))"
 
 
 def or_nan(number: str) -> str:

@@ -71,6 +71,61 @@ class Chunk(NamedTuple):
     def size(self) -> int:
         return sum(len(stretch.lines) for stretch in self.stretches)
 
+    @property
+    def layout(self) -> Layout:
+        """The layout of the first table."""
+        return self.stretches[0].table.layout
+
+    @property
+    def tables(self) -> list[Table]:
+        return list({stretch.table.number: stretch.table for stretch in self.stretches}.values())
+
+    @property
+    def lines(self) -> Integers:
+        return np.concatenate([stretch.lines for stretch in self.stretches])
+
+    @property
+    def files(self) -> Integers:
+        """The number of each row's table."""
+        numbers = np.array([stretch.table.number for stretch in self.stretches], np.int32)
+        return numbers.repeat([len(stretch.lines) for stretch in self.stretches])
+
+    @property
+    def sources(self) -> Integers:
+        """Each row's index in `tables`."""
+        _, indexes = np.unique([stretch.table.number for stretch in self.stretches], return_inverse=True)
+        return indexes.astype(np.int32).repeat([len(stretch.lines) for stretch in self.stretches])
+
+    def copies(self, column: int = WHOLE_ROW) -> Mask:
+        """Which rows are copies, or which readings in one column of a wide table."""
+        masks = []
+        for table, lines, *_ in self.stretches:
+            copies = table.layout.copies
+            masks.append(copies.mask(lines, column) if copies else np.zeros(len(lines), bool))
+        return np.concatenate(masks)
+
+    def in_second_pass(self) -> Mask:
+        """Which rows are in the second occurrence of an hour that repeats when the clocks go back."""
+        masks = []
+        for table, lines, *_ in self.stretches:
+            is_second = np.zeros(len(lines), bool)
+            for first, last in table.layout.second_pass:
+                is_second[lines.searchsorted(first) : lines.searchsorted(last, "right")] = True
+            masks.append(is_second)
+        return np.concatenate(masks)
+
+    def unread(self, taken: Mask) -> Iterator[tuple[Table, list[Block], set[int]]]:
+        """Yield text for the row reader, with its table and the lines that the reader must skip.
+
+        It has the rows that are not `taken`, and those that DuckDB did not get.
+        """
+        for table, lines, is_complete, blocks_with, _ in self.stretches:
+            is_taken, taken = np.split(taken, [len(lines)])  # cuts off this stretch's part
+            if not (is_complete and is_taken.all()):
+                taken_lines = lines[is_taken]
+                for block in blocks_with(~is_taken):
+                    yield table, *_without_lines(block, taken_lines)
+
     def part(self, rows: Any, marked: Mask) -> Chunk:
         """Return a chunk of the `marked` rows, which the relation `rows` holds. Do not call its `blocks`."""
         stretches = []
@@ -87,18 +142,6 @@ class _RegularText(NamedTuple):
     lines: Integers
     is_complete: bool
     """Whether the block has no other rows."""
-
-
-def copies_in(stretches: Sequence[Stretch], column: int = WHOLE_ROW) -> Mask:
-    """Which rows of a chunk are copies, or which readings in one column of a wide table."""
-    masks = []
-    for stretch in stretches:
-        copies = stretch.table.layout.copies
-        if copies:
-            masks.append(copies.mask(stretch.lines, column))
-        else:
-            masks.append(np.zeros(len(stretch.lines), bool))
-    return np.concatenate(masks)
 
 
 def text_chunks(
@@ -166,6 +209,23 @@ def _blocks_of(table: Table) -> Iterator[Block]:
     split = table.split
     with as_bad_file():
         yield from blocks(split.file, table.layout, split.start, split.end, split.line)
+
+
+def _without_lines(block: Block, taken: Integers) -> tuple[list[Block], set[int]]:
+    """The text for the row reader, and the lines that it must skip.
+
+    A block with quotes stays whole, because the lines around a row decide where its quotes end.
+    """
+    first, data = block
+    texts = BytesIO(data).readlines()
+    start, end = np.searchsorted(taken, [first, first + len(texts)])
+    taken = taken[start:end]
+    if b'"' in data or 2 * len(taken) < len(texts):
+        return [block], set(taken.tolist())
+    # At least half of the lines are taken, so pass each of the others as a block of its own.
+    remaining_offsets = np.delete(np.arange(len(texts)), taken - first).tolist()
+    line_blocks = [(first + offset, texts[offset]) for offset in remaining_offsets]
+    return line_blocks, set()
 
 
 def _whole_block(block: Block, _: Mask) -> list[Block]:

@@ -4,21 +4,20 @@ The row reader defines what a table means. DuckDB takes the usual rows, and the 
 under their own line numbers. Together they give exactly the records and bad rows of `records_of_file`.
 
 The *row reader* (`gateway.tables.parsing.rows`) is the slower path, which defines what a row means. A
-row is *usual* if it is valid and a batch can hold its values (`readings`).
+row is *usual* if it is valid and a batch can hold its values (`relation`).
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
-from io import BytesIO
 from itertools import groupby, islice
 from typing import Any, Literal, NamedTuple
 
 import numpy as np
 from msgspec.structs import replace
 
-from gateway.mapreduce.columnar.batch import Batch, Integers, Mask
+from gateway.mapreduce.columnar.batch import Batch, Mask
 from gateway.mapreduce.columnar.chunks import Chunk, Table, parquet_chunks, text_chunks
 from gateway.mapreduce.columnar.readings import Readings, Wanted, sources_of
 from gateway.mapreduce.columnar.summary import Summarizer, Summary
@@ -26,7 +25,6 @@ from gateway.mapreduce.data.records import Record, Row, UnnumberedRow
 from gateway.mapreduce.inputs.row_kinds import aliased
 from gateway.mapreduce.inputs.splits import FileSplit
 from gateway.tables.layout import Layout
-from gateway.tables.opening.blocks import Block
 from gateway.tables.parsing import rows
 
 __all__ = ["Piece", "Wanted", "obstacle", "scan"]
@@ -145,7 +143,7 @@ def _shared_layout(table: Table) -> Layout:
 def _pieces(
     database: Any, chunk: Chunk, wanted: Wanted, left_out: OnSkipped, summarizer: Summarizer | None
 ) -> Iterator[Piece]:
-    layout = chunk.stretches[0].table.layout
+    layout = chunk.layout
     usual = np.ones(chunk.size, bool)
     is_unread = np.ones(chunk.size, bool)
     unread_chunk = chunk
@@ -182,31 +180,7 @@ def _others(chunk: Chunk, usual: Mask, left_out: OnSkipped) -> Iterator[tuple[in
     def on_bad(table: Table, line: int, why: str) -> None:
         left_out(f"{table.split.name} line {line}", why)
 
-    for table, lines, is_complete, blocks, _ in chunk.stretches:
-        # Cut this stretch's part off the mask. `taken` marks the rows that DuckDB has handled.
-        taken, usual = np.split(usual, [len(lines)])
-        if is_complete and taken.all():
-            continue
+    for table, blocks, skipped in chunk.unread(usual):
         row_type = Row if table.layout.sequence >= 0 else UnnumberedRow
-        taken_lines = lines[taken]
-        for block in blocks(~taken):
-            remaining, skipped = without_lines(block, taken_lines)
-            for record in rows.readings(table.layout, remaining, row_type, partial(on_bad, table), skipped):
-                yield table.number, aliased(table.layout, record)
-
-
-def without_lines(block: Block, taken: Integers) -> tuple[list[Block], set[int]]:
-    """The text for the row reader, and the lines that it must skip.
-
-    A block with quotes stays whole, because the lines around a row decide where its quotes end.
-    """
-    first, data = block
-    texts = BytesIO(data).readlines()
-    start, end = np.searchsorted(taken, [first, first + len(texts)])
-    taken = taken[start:end]
-    if b'"' in data or 2 * len(taken) < len(texts):
-        return [block], set(taken.tolist())
-    # At least half of the lines are taken, so pass each of the others as a block of its own.
-    remaining_offsets = np.delete(np.arange(len(texts)), taken - first).tolist()
-    line_blocks = [(first + offset, texts[offset]) for offset in remaining_offsets]
-    return line_blocks, set()
+        for record in rows.readings(table.layout, blocks, row_type, partial(on_bad, table), skipped):
+            yield table.number, aliased(table.layout, record)

@@ -1,4 +1,4 @@
-"""Aggregates and checks the rows of a chunk in one query, so that they stay inside DuckDB.
+"""Aggregates and checks a chunk's `Relation` in one query, so that its rows stay inside DuckDB.
 
 The query groups rows by the cells that name their series, and by an interval of time that fits in a window.
 Python then interprets names, hours and the selection once for each group. A group is *clean* if
@@ -16,7 +16,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import suppress
-from math import gcd, inf
+from math import gcd
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -24,24 +24,14 @@ from numpy.typing import NDArray
 
 from gateway.mapreduce.aggregates.windows import Windows
 from gateway.mapreduce.columnar.batch import WHOLE_LIMIT, Doubles, Integers, Mask, Texts
-from gateway.mapreduce.columnar.cells import Cells, constant, or_nan, text_of
+from gateway.mapreduce.columnar.cells import constant, or_nan, text_of
 from gateway.mapreduce.columnar.chunks import Chunk, reading_errors
 from gateway.mapreduce.columnar.panes import panes_of
-from gateway.mapreduce.columnar.readings import (
-    VALUE,
-    Wanted,
-    aliased_kinds,
-    devices_of,
-    missing_numbers,
-    names_of,
-    sources_of,
-)
+from gateway.mapreduce.columnar.readings import VALUE, Wanted, aliased_kinds, selected, sources_of
+from gateway.mapreduce.columnar.relation import Relation
 from gateway.mapreduce.columnar.states import DIGIT_BITS
 from gateway.mapreduce.columnar.times import clock_of
-from gateway.mapreduce.inputs.splits import matcher
-from gateway.tables.layout import Field, Layout
-from gateway.tables.parsing.cells import BUOY_MARKER, MISSING_WORDS, value_parser
-from gateway.tables.parsing.error_codes import codes_of, has_codes_by_kind, possible_codes
+from gateway.tables.layout import Field
 
 DAY_S = 86_400
 DIGITS = {"digit0": 0, "digit1": -1, "digit2": -2, "digit3": -3}
@@ -124,7 +114,7 @@ class Summarizer:
 
         summarized = None
         self._database.execute("drop table if exists chunk_rest")
-        with reading_errors(chunk.stretches[0].table), suppress(OutOfMemoryException):
+        with reading_errors(chunk.tables[0]), suppress(OutOfMemoryException):
             summarized = self._new_query(chunk).run()
         self._database.execute("drop table if exists chunk_groups")
         if summarized is None:
@@ -172,17 +162,16 @@ class GroupQuery:
         self._chunk = chunk
         self._selection = wanted.selection
         self._windows = windows
-        self._layout = layout = chunk.stretches[0].table.layout
-        tables_by_number = {stretch.table.number: stretch.table for stretch in chunk.stretches}
-        self._tables = list(tables_by_number.values())
-        self._cells = Cells(database, self._rows_with_tables(), chunk.size)
+        self._layout = layout = chunk.layout
+        self._tables = chunk.tables
+        self._relation = Relation(database, chunk._replace(rows=self._rows_with_tables()))
+        self._cells = self._relation.cells
         self._clock = clock_of(self._cells, layout)
         value_fields = [fields[VALUE] for _, fields in sources_of(layout, wanted)]
         self._fields = [field for field in value_fields if field]
         self._values: dict[Field, str] = {}
         """The name of each field's number in `Cells.query`. It is NULL if the value is missing."""
-        self._name_places = [at for at in (layout.device, *layout.tags, layout.kind) if at >= 0]
-        self._texts = {f"name{at}": self._cells.named(text_of(at)) for at in self._name_places}
+        self._texts = {f"name{at}": self._cells.named(text_of(at)) for at in self._relation.name_places}
         self._texts |= {f"hour{n}": name for n, name in enumerate(self._clock.hour)}
         interval = f"floor({self._clock.ticks} / {_interval_s(windows) * self._clock.per_second})"
         self._keys = [*self._texts.values(), self._cells.named(interval)]
@@ -211,17 +200,19 @@ class GroupQuery:
         sizes = groups.columns["size"]
         assert sizes.sum() == self._chunk.size, "DuckDB must read the rows that were counted"
         valid = self._valid(groups)
-        selected = self._selected(groups)
+        is_selected = selected(
+            self._selection, self._layout, groups.device, groups.kind, groups.first_s, groups.last_s
+        )
         # A group need not be read again if it is clean, or if it is valid and outside the selection.
-        is_settled = self._clean(groups, valid & selected) | (valid & ~selected)
+        is_settled = self._clean(groups, valid & is_selected) | (valid & ~is_selected)
         families = groups.columns["family"]
         is_left = np.isin(families, families[~is_settled])
         if sizes[~is_left].sum() < CLEAN_SHARE_MIN * self._chunk.size:
             return None
         left, rest = self._rows_of(families[is_left])
         assert rest.size == sizes[is_left].sum(), "every row counts once"
-        summaries = list(self._summaries(groups, selected & ~is_left))
-        unselected = int(sizes[~selected & ~is_left].sum())
+        summaries = list(self._summaries(groups, is_selected & ~is_left))
+        unselected = int(sizes[~is_selected & ~is_left].sum())
         return Summarized(summaries, unselected, left, rest)
 
     def _rows_with_tables(self) -> Any:
@@ -229,12 +220,10 @@ class GroupQuery:
 
         If there are several tables, a last column has each row's index in `_tables`.
         """
-        rows, stretches = self._chunk
+        rows = self._chunk.rows
         if len(self._tables) == 1:
             return rows
-        _, indexes = np.unique([stretch.table.number for stretch in stretches], return_inverse=True)
-        stretch_sizes = [len(stretch.lines) for stretch in stretches]
-        self._database.register("sources", {"n": indexes.repeat(stretch_sizes)})
+        self._database.register("sources", {"n": self._chunk.sources})
         rows.create_view("whole_chunk")
         return self._database.sql("from whole_chunk positional join sources")
 
@@ -253,43 +242,25 @@ class GroupQuery:
             "earliest": or_nan(f"min({clock.ticks})"),
             "latest": or_nan(f"max({clock.ticks})"),
             "is_ordered": f"coalesce(isfinite({last}), false)",
-            "is_odd": self._has_odd_numbering(),
+            "is_odd": f"bool_or({self._relation.has_odd_numbering()}) is true",
         }
         for field in self._fields:
             columns |= {f"v{field.at}_{name}": sql for name, sql in self._figures_sql(field).items()}
-        selected = ", ".join([keys, *(f"{sql} as {name}" for name, sql in columns.items())])
+        results = ", ".join([keys, *(f"{sql} as {name}" for name, sql in columns.items())])
         return f"""
             create temp table chunk_groups as
-            select {selected} from {self._rows_for(selected)} group by {keys}
+            select {results} from {self._rows_for(results)} group by {keys}
         """
 
-    def _rows_for(self, selected: str) -> str:
-        """SQL for the chunk's rows, with at least the named expressions that occur in `selected`."""
+    def _rows_for(self, sql: str) -> str:
+        """SQL for the chunk's rows, with at least the named expressions that occur in `sql`."""
         return self._cells.query()
-
-    def _has_odd_numbering(self) -> str:
-        """SQL for whether a group has a bad sequence number or `t_gen`.
-
-        Either makes a row bad, even if the job does not use it.
-        """
-        layout = self._layout
-        conditions: list[str] = []
-        if layout.sequence >= 0:
-            sequence = self._cells.numbers(layout.sequence, layout.decimal)
-            conditions += [sequence.is_text, f"({sequence.number} = trunc({sequence.number})) is not true"]
-        if layout.t_gen >= 0:
-            conditions.append(self._cells.numbers(layout.t_gen, layout.decimal).is_text)
-        if not conditions:
-            return "false"
-        return f"bool_or({' or '.join(conditions)}) is true"
 
     def _figures_sql(self, field: Field) -> dict[str, str]:
         layout, named = self._layout, self._cells.named
-        cell = self._cells.numbers(field.at, layout.decimal)
+        cell = self._relation.numbers(field)
         is_text = named(cell.is_text)
-        is_marker = [f"{cell.number} = '{marker!r}'::double" for marker in missing_numbers(layout)]
-        has_no_value = " or ".join([is_text, *is_marker])
-        value = self._values[field] = named(f"if({has_no_value}, null, {cell.number})")
+        value = self._values[field] = named(f"if({is_text}, null, {cell.number})")
         figures = {
             "numbers": f"count({value})",
             "zeros": f"coalesce(count_if({value} = 0), 0)::bigint",
@@ -305,35 +276,19 @@ class GroupQuery:
             figures[name] = f"coalesce(sum({digit}), 0)"
             rest = named(f"({rest} - {digit}) * {1 << DIGIT_BITS}")
         # A cell is odd if it is text that does not mean "missing", or if it has bits below the last digit.
-        is_missing = f"list_contains({_missing_words(layout, field)}, {cell.text})"
         has_rest = f"{rest} != 0" if self.digits else "false"
-        is_odd = named(f"if({is_text}, not {is_missing}, {has_rest} or {self._may_be_code(field, value)})")
+        is_odd = named(f"if({is_text}, not {self._relation.is_missing(field)}, {has_rest})")
         # The group is also odd if the sum of one digit could be too large for a double to hold exactly.
         greatest = f"greatest(-min({value}), max({value}), {1 << DIGIT_BITS})"
         figures["is_odd"] = f"(bool_or({is_odd}) or {greatest} >= {WHOLE_LIMIT} / count(*)) is true"
         return figures
 
-    def _may_be_code(self, field: Field, value: str) -> str:
-        """SQL for whether a number may be an error code. `Readings` then decides that."""
-        layout = self._layout
-        codes = (
-            possible_codes(layout) if has_codes_by_kind(layout, field) else sorted(codes_of(layout, field))
-        )
-        if not codes:
-            return "false"
-        listed = ", ".join(f"'{code!r}'::double" for code in codes)
-        return f"({value} <= '{max(codes)!r}'::double and {value} in ({listed}))"
-
     def _fetch(self) -> Groups:
         query = f"select * exclude ({', '.join(self._keys)}) from chunk_groups"
-        layout = self._layout
         columns = self._database.execute(query).fetchnumpy()
         texts = {name: Texts.of(columns[name]) for name in self._texts}
-        layouts = [table.layout for table in self._tables]
-        device = devices_of(layouts, columns["source"], lambda at: names_of(texts[f"name{at}"]))
-        kind = Texts([layout.kind_name], constant(0, len(device.codes)))
-        if layout.kind >= 0:
-            kind = aliased_kinds(layout, names_of(texts[f"name{layout.kind}"]))
+        device, kind = self._relation.series(columns["source"], lambda at: texts[f"name{at}"])
+        kind = aliased_kinds(self._layout, kind)
         hour_columns = [texts[f"hour{n}"] for n in range(len(self._clock.hour))]
         in_seconds = self._clock.converter(hour_columns)
         first_s = in_seconds(columns["earliest"])
@@ -342,23 +297,10 @@ class GroupQuery:
 
     def _valid(self, groups: Groups) -> Mask:
         """The groups without a bad row."""
-        from_s, to_s = self._layout.time_range_s or (-inf, inf)
-        valid: Mask = (from_s <= groups.first_s) & (groups.last_s <= to_s) & ~groups.columns["is_odd"]
+        valid: Mask = self._relation.is_plausible(groups.first_s, groups.last_s) & ~groups.columns["is_odd"]
         for cells in groups.texts.values():
             valid &= ~cells.test(lambda cell: "\r" in cell)  # the row reader changes line ends
         return valid
-
-    def _selected(self, groups: Groups) -> Mask:
-        """The groups that may have a selected row."""
-        selection = self._selection
-        selected = (selection.since_s <= groups.last_s) & (groups.first_s < selection.until_s)
-        takes_device = matcher(selection.device)
-        if takes_device:
-            selected &= groups.device.test(takes_device)
-        takes_kind = matcher(selection.kind)
-        if takes_kind and not self._layout.wide:  # in a wide table, `sources_of` selects the kinds
-            selected &= groups.kind.test(takes_kind)
-        return selected
 
     def _clean(self, groups: Groups, candidates: Mask) -> Mask:
         first_s, last_s = groups.first_s, groups.last_s
@@ -401,7 +343,7 @@ class GroupQuery:
         marked = np.zeros(self._chunk.size, bool)
         if not len(families):
             return marked, Chunk(None, [])
-        used_places = [*self._name_places, *layout.time, layout.sequence, layout.t_gen]
+        used_places = [*self._relation.name_places, *layout.time, layout.sequence, layout.t_gen]
         used_places += [field.at for field in self._fields]
         columns = ["null"] * len(layout.names)
         for at in range(len(columns)):
@@ -429,12 +371,3 @@ def _interval_s(windows: Windows | None) -> int:
         recent_start_s = windows.starts(1.7e9)[0]
         return gcd(3600, int(recent_start_s), int(windows.end(recent_start_s)))
     return gcd(DAY_S, int(windows.size_s), int(windows.slide_s))
-
-
-def _missing_words(layout: Layout, field: Field) -> str:
-    """SQL for a list of the usual spellings of a missing value."""
-    parse = value_parser(layout, field)
-    words = ["", " ", "NaN", BUOY_MARKER, *sorted(MISSING_WORDS), *layout.missing]
-    spellings = dict.fromkeys(spelling for word in words for spelling in (word, word.upper(), word.title()))
-    missing = [word.replace("'", "''") for word in spellings if word.isprintable() and parse(word) is None]
-    return "['" + "', '".join(missing) + "']"

@@ -52,8 +52,8 @@ def generated(rng, headings, rows, odd_share):
             "time": either(moment.strftime(form) or moment.timestamp(), ["", "never"]),
             "date": moment.strftime("%Y-%m-%d"),
             "clock": moment.strftime("%H:%M:%S"),
-            "sequence": either(n, ["", "-1", "2.0", "2.5", 10**10]),
-            "t_gen": either(n / 2, ["", "x", "1e3"]),
+            "sequence": either(n, ["", "-1", "2.0", "2.5", "1e3", "1_0", 10**10]),
+            "t_gen": either(n / 2, ["", " ", "x", "1e3", "-0", "inf", "-999"]),
             "unit": either(rng.choice(units), [""]),
             "note": either(rng.choice(["", "ok"]), ["a,b", 'say "x"', "two\nlines", " ", "12", "x" * 5000]),
         }

@@ -10,7 +10,7 @@ from random import Random
 from msgspec.structs import replace
 
 from gateway.mapreduce.inputs.splits import FileSplit
-from gateway.tables.layout import Field, Layout
+from gateway.tables.layout import Code, Field, Layout
 
 ROWS = 90
 HEADINGS = ("it's", "ta g", "select", "#1", "--", "rowid", "e0", "x); [*]", "Einheit °")
@@ -75,6 +75,8 @@ def dirty_files(seed: int, folder: Path, database, *, damage: bool, gaps: bool =
     rng = Random(seed)
     notation = NOTATIONS[seed % len(NOTATIONS)]
     shared = _layout(rng, CONTAINERS[seed % len(CONTAINERS)], notation)
+    if seed % 5 < 2:
+        shared = _with_codes(shared)
     starts = CLOCK_CHANGES
     if gaps:
         # A time-weighted job fills every window between two rows, so all times must be close together.
@@ -148,6 +150,18 @@ def _layout(rng, container, notation):
         encoding=rng.choice(["utf-8", "utf-8", "utf-8", "cp1252", "utf-16"]),
         sections=rng.choice([(), (), (), ((70, 9, (1, 0, 2, 3, 4, 5, 7, 6, -1)),)]),
     )
+
+
+def _with_codes(layout):
+    """Make some frequent numbers error codes: in one column, for one kind, and for all but one kind."""
+    codes = [Code(OTHER, "", 3, "dropped"), Code(VALUE, "", -4, "dropped")]
+    if layout.kind >= 0:
+        codes += [
+            Code(VALUE, "t", 5, "dropped"),
+            Code(VALUE, "h", 6, "dropped"),
+            Code(VALUE, "t", -4, "amid"),
+        ]
+    return replace(layout, codes=tuple(codes), missing=(*layout.missing, "x=-1", "t=7"))
 
 
 def _with_gaps(rng, layout):
