@@ -2,8 +2,7 @@
 
 Its *parts* are tables of loaded batches, and queries for the rows that have stayed in DuckDB (`kept_rows`).
 Without the latter it is a single table. Otherwise it is a view that unites the parts. A view must not contain
-a join, which would let the query's threads reorder its rows. So a chunk that is only partly kept is merged
-with its other rows into a table.
+a join, which would let the query's threads reorder its rows.
 """
 
 from __future__ import annotations
@@ -14,7 +13,6 @@ from typing import Any
 from gateway.mapreduce.columnar.scan import Piece
 from gateway.mapreduce.output.parquet import literal
 from gateway.observations.validation import UNNUMBERED, UNNUMBERED_MIN
-from gateway.sql.kept_rows import Kept
 from gateway.sql.source import united
 from gateway.tables.layout import Layout
 
@@ -23,8 +21,6 @@ COLUMNS = {
     "t_event": "DOUBLE", "t_gen": "DOUBLE", "fields": "JSON", "iso_times": "JSON",
 }  # fmt: skip
 _DEFINITIONS = ", ".join(f"{name} {sql_type}" for name, sql_type in COLUMNS.items())
-_MERGED = "device VARCHAR, kind VARCHAR, value DOUBLE, t_event DOUBLE, text VARCHAR"
-"""Rows are kept only if their table has nothing for the other columns."""
 
 
 class ExportedParts:
@@ -36,27 +32,13 @@ class ExportedParts:
         self._selects: list[str] = []
         self._last_table = ""
         """The last part, if that is a table to which rows can be added."""
-        self._partial: Kept | None = None
-        """Kept rows that wait for the other rows of their chunk."""
 
-    def add_kept(self, kept: Kept) -> None:
-        self._merge()
-        if kept.is_partial:
-            self._partial = kept
-            columns = f"{_MERGED}, file BIGINT, line BIGINT"
-            self._database.execute(f"CREATE OR REPLACE TABLE chunk_batches ({columns})")
-        else:
-            self._selects += kept.selects.values()
-            self._last_table = ""
+    def add_kept(self, selects: list[str]) -> None:
+        self._selects += selects
+        self._last_table = ""
 
     def add_batch(self, piece: Piece) -> None:
         if not len(piece.batch):
-            return
-        if piece.part == "rest":
-            places = {"file": piece.batch.file, "line": piece.batch.line}
-            with piece.batch.relation(self._database, **places) as batch:
-                columns = "device, kind, value, t_event, value_text, file, line"
-                self._database.execute(f"INSERT INTO chunk_batches SELECT {columns} FROM {batch}")
             return
         table = self.last_table()
         with piece.batch.relation(self._database) as batch:
@@ -64,7 +46,6 @@ class ExportedParts:
 
     def last_table(self) -> str:
         """A table with `COLUMNS`, whose rows follow all that have been added."""
-        self._merge()
         if not self._last_table:
             self._last_table = next(self.table_names)
             create_table(self._database, self._last_table)
@@ -79,23 +60,6 @@ class ExportedParts:
         else:
             columns = ", ".join(COLUMNS)
             self._database.execute(f"CREATE VIEW exported AS SELECT {columns} FROM ({united(self._selects)})")
-
-    def _merge(self) -> None:
-        """Add the waiting rows of a chunk: by line, and kind by kind in a wide table."""
-        kept, self._partial = self._partial, None
-        if kept is None:
-            return
-        table = next(self.table_names)
-        self._database.execute(f"CREATE TABLE {table} ({_MERGED})")
-        for kind, select in kept.selects.items():
-            of_kind = f"kind = {literal(kind)}" if kind else "true"
-            self._database.execute(f"""
-                INSERT INTO {table} SELECT * EXCLUDE (file, line)
-                FROM (({select}) UNION ALL BY NAME (FROM chunk_batches WHERE {of_kind})) ORDER BY file, line
-            """)
-        kept.release()
-        self._selects.append(f"FROM {table}")
-        self._last_table = ""
 
 
 def create_table(database: Any, name: str) -> None:

@@ -71,13 +71,11 @@ def readings_of_files(database: Any, folder: Path, source: JobSource, plan: Inpu
             with profiling(MapRequest(source, split, f"m{n}", fingerprints=True), job, scratch) as profiler:
                 assert profiler is not None
                 wanted = Wanted(job.source, _fields_of_split(split))
-                keeper = Keeper(database, wanted, parts.table_names)
+                keeper = Keeper(database, wanted, parts)
                 for piece in scan(database, [split], wanted, bad_rows.add, BUDGET_BYTES, keeper):
                     for summary in piece.summaries:
                         profiler.add_summary(summary)
                     profiler.add(piece.batch, piece.unselected)
-                    if piece.part == "summarized":
-                        parts.add_kept(keeper.kept())
                     parts.add_batch(piece)
                     for number, others in groupby(piece.others, itemgetter(0)):
                         records = map(itemgetter(1), others)

@@ -190,14 +190,18 @@ class Batch:
         )
 
     @contextmanager
-    def relation(self, database: Any, **more: NDArray[Any]) -> Iterator[str]:
-        """Show the batch and further columns to DuckDB without a copy, and yield the name of the view.
+    def relation(self, database: Any) -> Iterator[str]:
+        """Show the batch to DuckDB without a copy, and yield the name of the view.
 
         Fields are called `f0`, `f1` and so on, so that no heading becomes SQL. Like `value`, each is a DOUBLE
         with the companions `_int`, `_text` and `_code`. Grouping by a code is faster than by its text, so
         `device` and `kind` have one too.
         """
-        arrays = {"t_event": self.t_event, "t_gen": self.t_gen, "sequence": self.sequence, **more}
+        arrays: dict[str, NDArray[Any]] = {
+            "t_event": self.t_event,
+            "t_gen": self.t_gen,
+            "sequence": self.sequence,
+        }
         texts = {"device": self.device, "kind": self.kind}
         fields = {f"f{n}": values for n, values in enumerate(self.fields.values())}
         for name, values in {"value": self.value, **fields}.items():

@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from itertools import groupby, islice
-from typing import Any, Literal, NamedTuple
+from typing import Any, NamedTuple
 
 import numpy as np
 from msgspec.structs import replace
@@ -58,8 +58,6 @@ class Piece(NamedTuple):
     """The reason why many rows are unusual. Empty if only few are."""
     summaries: Sequence[Summary] = ()
     """Summaries of the records that DuckDB aggregated directly, without a batch."""
-    part: Literal["", "summarized", "rest"] = ""
-    """If its chunk was summarized: whether this is that part, or a batch of the other rows, which follow."""
 
 
 def obstacle(split: FileSplit) -> str:
@@ -153,7 +151,7 @@ def _pieces(
         unread_chunk = summarized.rest
         unselected = 0 if layout.wide else summarized.unselected
         empty = Batch.empty(wanted.fields)
-        yield Piece(layout, empty, iter(()), unselected, summaries=summarized.summaries, part="summarized")
+        yield Piece(layout, empty, iter(()), unselected, summaries=summarized.summaries)
     if is_unread.any():
         readings = Readings(database, unread_chunk, wanted)
         usual[is_unread] = readings.usual
@@ -162,7 +160,7 @@ def _pieces(
         while next_batches := list(islice(batches, batches_per_piece)):
             unselected = 0 if layout.wide else readings.unselected
             batch = Batch.joined(next_batches)
-            yield Piece(layout, batch, iter(()), unselected, part="rest" if summarized else "")
+            yield Piece(layout, batch, iter(()), unselected)
     unusual = np.count_nonzero(~usual)
     if unusual or not all(stretch.is_complete for stretch in chunk.stretches):
         are_many = unusual > max(_UNUSUAL_SHARE * len(usual), _UNUSUAL_ROWS)

@@ -156,6 +156,8 @@ class GroupQuery:
 
     digits: tuple[str, ...] = tuple(DIGITS)
     """The digits of the exact sums. Without any, there are no sums."""
+    may_leave_rows = True
+    """Whether the clean groups are summarized although others are not."""
 
     def __init__(self, database: Any, chunk: Chunk, wanted: Wanted, windows: Windows | None) -> None:
         self._database = database
@@ -207,6 +209,8 @@ class GroupQuery:
         is_settled = self._clean(groups, valid & is_selected) | (valid & ~is_selected)
         families = groups.columns["family"]
         is_left = np.isin(families, families[~is_settled])
+        if is_left.any() and not self.may_leave_rows:
+            return None
         if sizes[~is_left].sum() < CLEAN_SHARE_MIN * self._chunk.size:
             return None
         left, rest = self._rows_of(families[is_left])

@@ -10,8 +10,8 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 from functools import partial
-from math import isnan, nan
-from typing import Any, NamedTuple
+from math import nan
+from typing import NamedTuple
 
 import numpy as np
 
@@ -150,17 +150,6 @@ def _iso_seconds(cells: Cells, layout: Layout) -> tuple[str, float] | None:
                 ways_us.insert(0, f"if({cell} like '{shape}', {parsed_us}, null)")
             return f"coalesce({', '.join(ways_us)}) / 1e6", WHOLE_LIMIT // 10**6
     return None
-
-
-def has_other_notations(rows: Any, layout: Layout) -> bool:
-    """Whether a relation's column of ISO text has valid times that DuckDB leaves, such as a bare date."""
-    (at,) = layout.time
-    if str(rows.types[at]) != "VARCHAR" or layout.time_format != "iso":
-        return False
-    usual = f"{_ISO_TIME}(?:{'|'.join(_ISO_ZONES)})"
-    others = rows.project(f"#{at + 1} as cell").filter(f"not regexp_full_match(cell, '{usual}')").distinct()
-    parse = _parser(layout)
-    return any(not isnan(parse(cell)[0]) for (cell,) in others.fetchall())
 
 
 def _text_parts(cells: Cells, layout: Layout) -> tuple[str, str, str]:

@@ -97,24 +97,23 @@ def answer(paths, query="select * from readings", **options):
 
 @pytest.fixture
 def kept(monkeypatch):
-    """Make small tables behave like large ones. Return whether each kept chunk was partial."""
+    """Make small tables behave like large ones. Return the queries of each kept chunk."""
     monkeypatch.setattr(readings, "SORTED_RECORDS_MAX", 0)
     monkeypatch.setattr(scan, "_USUAL_ROWS", 150)
     monkeypatch.setattr(scan, "_ROWS_PER_DEVICE", 1)
     monkeypatch.setattr(blocks.blocks, "__defaults__", (*blocks.blocks.__defaults__[:-1], 2000))
     monkeypatch.setattr(summary, "GROUP_ROWS_MIN", 0)
-    monkeypatch.setattr(summary, "CLEAN_SHARE_MIN", 0.2)
     monkeypatch.setattr(summary, "_TRIAL_ROWS", 60)
     monkeypatch.setattr(kept_rows, "ROWS_MIN", 0)
-    are_partial = []
+    chunks = []
     add_kept = exported_parts.ExportedParts.add_kept
 
-    def noted(parts, rows):
-        are_partial.append(rows.is_partial)
-        add_kept(parts, rows)
+    def noted(parts, selects):
+        chunks.append(selects)
+        add_kept(parts, selects)
 
     monkeypatch.setattr(exported_parts.ExportedParts, "add_kept", noted)
-    return are_partial
+    return chunks
 
 
 @pytest.mark.sweep(12)
@@ -141,14 +140,14 @@ def clean_file(tmp_path):
 
 
 @pytest.mark.parametrize("container", ["csv", "parquet"])
-def test_a_word_slows_down_only_its_chunk_and_keeps_its_place(container, clean_file, kept):
+def test_a_word_keeps_its_place_after_a_kept_chunk(container, clean_file, kept):
     clean_file.write_text(clean_file.read_text().replace("Z,200,", "Z,ERR,"))
     path = as_parquet(clean_file, typed=False) if container == "parquet" else clean_file
     rows, _ = answer(
         [path], "select coalesce(text, value::int::text) from readings where kind = 'temperature'"
     )
     assert [cell for (cell,) in eval(rows)] == ["ERR" if n == 200 else str(n) for n in range(ROWS)]
-    assert kept == [False, True, False]
+    assert len(kept) == 1
 
 
 @pytest.mark.parametrize("container", ["csv", "parquet"])
@@ -160,7 +159,7 @@ def test_a_time_range_includes_its_start_and_not_its_end(first, end, container, 
     query = "select value from readings where kind = 'temperature' order by 1"
     rows, _ = answer([path], query, since=since, until=until)
     assert [value for (value,) in eval(rows)] == list(range(first, end))
-    assert kept
+    assert bool(kept) == (first % 24 == 0), "a bound within a day sends its chunk to the batches"
 
 
 @pytest.mark.parametrize("time", ["x", "2025-07-01"])
