@@ -44,7 +44,7 @@ class Keeper(Summarizer):
         return False  # A wide table is read kind by kind within a chunk, so the size decides the order.
 
     def summarize(self, chunk: Chunk) -> Summarized | None:
-        layout = chunk.stretches[0].table.layout
+        layout = chunk.layout
         # A kept row has only a device, a kind, a value and a time.
         has_numbering = layout.sequence >= 0 or layout.t_gen >= 0
         has_more_cells = self._wanted.fields or layout.gaps or has_numbering
@@ -70,7 +70,7 @@ class _KeepingQuery(GroupQuery):
     digits = ()
     """The user's query does its own sums, so the checks need none."""
     may_leave_rows = False
-    """Merging them with the kept rows, in the order of their lines, costs as much as loading all rows."""
+    """Merging them with the kept rows, in the order of their lines, takes as long as loading all rows."""
 
     def __init__(self, database: Any, chunk: Chunk, wanted: Wanted, table: str) -> None:
         super().__init__(database, chunk, wanted, None)
