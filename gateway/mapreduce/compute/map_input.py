@@ -32,13 +32,13 @@ from gateway.mapreduce.data.counters import Counters
 from gateway.mapreduce.data.errors import JobFailed
 from gateway.mapreduce.data.records import AnyRecord, Record
 from gateway.mapreduce.facts import Facts
-from gateway.mapreduce.inputs.declarations import with_checked_kinds
+from gateway.mapreduce.inputs.declarations import with_checked_fields, with_checked_kinds
 from gateway.mapreduce.inputs.payload_units import Converter, unit_in_name
 from gateway.mapreduce.inputs.same_instant import distinct
 from gateway.mapreduce.inputs.splits import FOLLOWING, TABLES, FileSplit, Selection
 from gateway.mapreduce.inputs.stored.imported_columns import RowView, check_computed_kinds
 from gateway.mapreduce.inputs.stored.stored_view import StoredView
-from gateway.mapreduce.loading.job_text import may_read_rows
+from gateway.mapreduce.loading.job_text import has_attribute, may_read_rows
 from gateway.mapreduce.loading.usage import wanted_of
 from gateway.mapreduce.model.getters import Export
 from gateway.mapreduce.model.grouping import Grouping
@@ -205,6 +205,8 @@ class StoredInput(_Input):
                 records = self._rows.records(file, self._job.source, self.units.watched)
             else:
                 records = self._view.records(file, self._job.source)
+            if self._wanted.mentions and has_attribute(self._request.job, "fields"):
+                records = with_checked_fields(records, self._wanted)
             records = cast("Iterator[Record]", self.units.marked(records))
             yield self._watched(
                 self._with_checked_kinds(distinct(records) if self._drops_copies else records)

@@ -9,14 +9,24 @@ from __future__ import annotations
 
 import json
 from collections.abc import Collection, Iterable, Iterator, Sequence
+from functools import lru_cache
 from pathlib import Path
 
 from gateway.mapreduce.data.records import Record
 from gateway.mapreduce.inputs.row_kinds import stored_kinds_called
 from gateway.mapreduce.inputs.splits import BadFile, InputPlan
 from gateway.meaning import key_of, unit_name
-from gateway.tables.columns.views import Wanted, find_column, is_generic_kind, must_state_records
+from gateway.tables.columns.views import (
+    Wanted,
+    columns_called,
+    find_column,
+    is_generic_kind,
+    must_state_records,
+)
 from gateway.tables.layout import Field, Layout
+
+COMMON_NAMES = ("device", "kind", "time", "unit")
+"""Nearly every table has these, so a job does not select tables by them."""
 
 
 def check_files(plan: InputPlan, wanted: Wanted) -> None:
@@ -63,6 +73,27 @@ def with_checked_kinds(records: Iterable[Record], wanted: Wanted) -> Iterator[Re
             checked.add(record.kind)
             _check_spelling(record.kind, wanted)
         yield record
+
+
+def with_checked_fields(records: Iterable[Record], wanted: Wanted) -> Iterator[Record]:
+    """Yield stored records. Raises BadFile at a field that the job finds only if it declares its spelling."""
+    checked = set()
+    for record in records:
+        yield record
+        fields = vars(record).get("fields", {})  # absent unless the payload has been decoded
+        if tuple(fields) not in checked:
+            checked.add(tuple(fields))
+            for name in wanted.mentions:
+                if columns_called(name, list(map(str, fields))) and name not in fields:
+                    raise column_question(name, "which a stored record spells in another way")
+
+
+@lru_cache(maxsize=1024)
+def check_skipped(fields: tuple[object, ...], mentions: tuple[str, ...]) -> None:
+    """Raise BadFile if a skipped record has a column that the job mentions. Declaring it keeps the record."""
+    for name in mentions:
+        if name not in COMMON_NAMES and columns_called(name, list(map(str, fields))):
+            raise column_question(name, "and would skip records that have it")
 
 
 def mentioned_columns(layout: Layout, wanted: Wanted) -> list[Field]:

@@ -104,12 +104,8 @@ def _selecting_columns(tables: Sequence[ImportedTable], wanted: Wanted) -> list[
     """The names that would limit a job to the tables that have them, if it declared them and read rows."""
     if not wanted.has_code or not (wanted.rows or wanted.has_open_records):
         return []
-    names = []
-    for layout in (table.layout for table in tables):
-        roles = (layout.device, layout.kind, layout.unit, *layout.time)
-        fields = (find_column(layout, name) for name in (*wanted.columns, *wanted.mentions))
-        names += [field.name for field in fields if field and field.at not in roles]
-    return names
+    names = [name for name in (*wanted.columns, *wanted.mentions) if name not in declarations.COMMON_NAMES]
+    return [name for name in names if any(find_column(table.layout, name) for table in tables)]
 
 
 def _with_event_columns(record: Record) -> Record:
@@ -201,7 +197,7 @@ class _TableView:
         if not self._named and not needs_row_record:  # the stored readings are enough
             for observation in row_observations:
                 record = self._reading(observation, row)
-                if takes(record) and not self._stored.is_foreign(record):
+                if takes(record) and not self._stored.is_foreign(record, self._table.layout.names):
                     yield self._stored.with_columns(record)
             return
         readings = {self._values[record.kind].at: self._reading(record, row) for record in row_observations}
@@ -220,7 +216,8 @@ class _TableView:
             record for at, record in readings.items() if at in self._named_values and record not in records
         ]
         for record in (*records, *operands):
-            if "value" in self._wanted.attributes:
+            # `StoredSeries` checks the records whose value was read, so a function must read it itself.
+            if "value" in self._wanted.attributes and (not self._wanted.has_code or "value" in cells):
                 _ = record.value  # cache the value before other numeric fields are added
             if self._layout.kind >= 0 and not cells.keys() >= set(self._stored.operands(record.kind)):
                 self._stored.with_columns(record)  # the job names this row's kind as a column

@@ -17,6 +17,7 @@ from typing import Any, BinaryIO, NamedTuple
 
 from edge.observation import Observation
 from gateway.mapreduce.data.records import Record
+from gateway.mapreduce.inputs.declarations import check_skipped
 from gateway.mapreduce.inputs.payload_units import Converter
 from gateway.mapreduce.inputs.split_file import observations_in
 from gateway.mapreduce.inputs.splits import Selection
@@ -162,8 +163,11 @@ class StoredView:
                 record.add_field(name, cell)
         return record
 
-    def is_foreign(self, record: Record) -> bool:
-        """Whether a record is a row's remainder, or lacks the columns that the job groups by or selects."""
+    def is_foreign(self, record: Record, headings: tuple[str, ...] = ()) -> bool:
+        """Whether a record is a row's remainder, or lacks the columns that the job groups by or selects.
+
+        `headings` are those of its table. Raises BadFile if it has a column that the job may need as well.
+        """
         if record.kind == REMAINDER_KIND:
             return not self._remainders
         if record.payload == GAP_PAYLOAD:
@@ -171,7 +175,11 @@ class StoredView:
         # The job reads one field of these events as a kind, and this event lacks that field.
         if record.kind in self._event_kinds and is_event(record.payload) and record.value is None:
             return True
-        return self.needs_columns and self.with_columns(record).fields.keys().isdisjoint(self._wanted.columns)
+        if not self.needs_columns or self.with_columns(record).fields.keys() & self._wanted.columns:
+            return False
+        if self._wanted.mentions:
+            check_skipped((*headings, *record.fields), self._wanted.mentions)
+        return True
 
     def _has_label(self, name: str) -> bool:
         """Whether a name is an imported heading such as `Temp (inside)`, which must not select `temp` too."""

@@ -70,8 +70,11 @@ class Store:
         scratch = DiskScratch(Path("tasks"), isolated=False)
         for data in map(Observation.encode, self.records):
             scratch.append("split", len(data).to_bytes(4) + data)
-        readings = [table for table in self.tables if table.layout.shape == "readings"]
-        scratch.append("split.tables", msgspec.msgpack.encode(readings))
+        tables = [
+            table if table.layout.shape == "readings" else msgspec.structs.replace(table, devices={})
+            for table in self.tables
+        ]
+        scratch.append("split.tables", msgspec.msgpack.encode(tables))
         mapped = map_with_retries(MapRequest(source, "split", "m"), scratch)
         while must_repeat(mapped.facts, units := unit_targets("j", [mapped.facts])):
             mapped = map_with_retries(MapRequest(source, "split", "m", units=units), scratch)

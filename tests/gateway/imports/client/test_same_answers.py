@@ -1,5 +1,6 @@
 """Jobs and SQL give the same answers over imported records as over their files. A list plays the store."""
 
+import re
 import shlex
 from pathlib import Path
 from random import Random
@@ -133,6 +134,7 @@ SITES = "time,device,a,b,Habitat\n2024-05-01T10:00Z,x,1,2,wood\n2024-05-01T10:10
 LONG = "time,Station,Variable,Value\n" + "".join(
     f"2024-05-01T10:0{n}Z,Site {n % 2},{kind},{n}\n" for n in range(3) for kind in ("Wind Speed", "Rain")
 )
+WARM_SOIL = "Observations(records='rows', columns=['Soil']).where(lambda r: (r.fields['Soil'] or 0) > 55)"
 FORGIVING = """Observations("rain").map(lambda r: [(note(r.fields), 1)], lambda key, ones: sum(ones))
 def note(row):
     try:
@@ -164,20 +166,23 @@ def job_of(text):
         (WIDE, "count by=Station,kind"),
         (WIDE, "Observations().key('Station').aggregate(r=('Rain', Sum()), t=('Temp', Max()))"),
         (WIDE, "Observations('rain').where(lambda r: r.fields['Station'] == '007').aggregate(s=Sum())"),
-        (WIDE, "Observations().where(lambda r: (r.fields['Soil'] or 0) > 55).aggregate(n=Count())"),
+        (WIDE, f"{WARM_SOIL}.aggregate(n=Count())"),
         (
             WIDE,
-            "Observations(records='readings').where(lambda r: r.kind != 'visit' or r.fields['Rain'])"
-            ".aggregate(n=Count())",
+            "Observations(records='readings', columns=['Rain'])"
+            ".where(lambda r: r.kind != 'visit' or r.fields['Rain']).aggregate(n=Count())",
         ),
         (WIDE, "hourly value=Rain by=field_notes"),
         (WIDE, "hourly kind=rain by=Temp"),
         (WIDE, "count 'by=Station,Field notes' sum=Rain"),
         (WIDE, "count by=Rain"),
         (WIDE, "Observations('temp').where(lambda r: r.fields.get('Rain')).aggregate(m=Mean())"),
-        (WIDE, "Observations().where(lambda r: r.fields['Temp']).aggregate(m=('Soil (°F)', Mean()))"),
+        (
+            WIDE,
+            "Observations(records='rows').where(lambda r: r.fields['Temp']).aggregate(m=('Soil (°F)', Mean()))",
+        ),
         (WIDE, FORGIVING),
-        (WIDE, "Observations().where(lambda r: (r.fields['Soil'] or 0) > 55).aggregate(m=('Soil', Mean()))"),
+        (WIDE, f"{WARM_SOIL}.aggregate(m=('Soil', Mean()))"),
         (WIDE.replace("Field", "Keeper's"), FORGIVING.replace("Field", "Keeper's")),
         (NUMBERED, "hourly value=Rain"),
         ("date,device,a,b\n2024-05-01,x,1,5\n2024-05-02,x,7,7\n2024-05-01,x,2,3\n", "count by=date,a sum=b"),
@@ -213,7 +218,8 @@ def test_random_overlapping_exports_give_the_answers_of_the_whole_table(store, s
         f"hourly value={first} by={key}",
         f"hourly kind={first} by={key}",
         f"Observations().key('{key}').aggregate(s=('{first}', Sum()), m=('{second}', Max()))",
-        f"Observations().map(lambda r: [(r.fields['{first}'], r.fields['{second}'] or 0)], "
+        f"Observations(records='rows', columns=['{first}', '{second}'])"
+        f".map(lambda r: [(r.fields['{first}'], r.fields['{second}'] or 0)], "
         "lambda _, values: sum(values))",
     ):
         assert store.job(job_of(job)) == rows_of(run_local(job_of(job), [Path(whole)])), job
@@ -237,9 +243,11 @@ def test_rebuilt_rows_report_units_that_do_not_convert(store, others):
 def test_a_filter_by_a_heading_leaves_out_other_tables(store, test):
     store.add(written(WIDE))
     store.add(written(SITES))
-    assert store.job(
-        job_of(f"Observations().where(lambda r: {test}).key('device').aggregate(n=Count())")
-    ) == [("Site_1", 2)]
+    steps = f"where(lambda r: {test}).key('device').aggregate(n=Count())"
+    line = 'records="rows", columns=["Rain"]'
+    with pytest.raises(BadFile, match=re.escape(line)):
+        store.job(job_of(f"Observations(records='rows').{steps}"))
+    assert store.job(job_of(f"Observations({line}).{steps}")) == [("Site_1", 2)]
 
 
 @pytest.mark.parametrize(
@@ -250,10 +258,11 @@ def test_a_rebuilt_column_of_two_imports_follows_the_rule_for_units(store, other
         store.add(written(f"time,device,Volts,Power ({unit}),note\n1700000000,{unit},5,5,wet\n"))
     pairs = f"[(r.fields['note'], r.fields['Power'] * (1 if r.device == 'W' else {factor}))]"
     functions = f"map(lambda r: {pairs}, lambda _, values: dict(p=sum(values)))"
-    assert store.job(job_of(f"Observations(units={rule!r}).{functions}")) == [("wet", 5005)]
+    declared = "records='rows', columns=['note', 'Power']"
+    assert store.job(job_of(f"Observations({declared}, units={rule!r}).{functions}")) == [("wet", 5005)]
     if rule:
         with pytest.raises(BadFile, match="does not state who converts"):
-            store.job(job_of(f"Observations().{functions}"))
+            store.job(job_of(f"Observations({declared}).{functions}"))
 
 
 def test_a_job_over_a_table_needs_no_rule_for_the_units_of_other_tables(store):
@@ -284,6 +293,39 @@ def test_the_readings_of_conflicting_imports_are_never_paired_by_guessing(store)
 
 def live(device, kind, value):
     return Observation(ObservationId(device, UNNUMBERED), kind, 1.8e9, 1.8e9, msgspec.msgpack.encode(value))
+
+
+@pytest.mark.parametrize("column", ["Species", "Station"])
+def test_a_filter_by_a_column_says_whether_it_takes_live_readings(store, column):
+    rows = "2024-05-01T06:00Z,Robin,3\n2024-05-01T07:00Z,Wren,4\n"
+    store.add(written(f"time,{column},calls\n{rows}"), shape="events" if column == "Species" else "readings")
+    store.records.append(live("pond", "light", 6))
+    job = f"Observations({{}}).where(lambda r: r.fields.get({column!r}) != 'Wren').aggregate(n=Count())"
+    with pytest.raises(BadFile) as stopped:
+        store.job(job_of(job.format("")))
+    for line, count in ((f'records="rows", columns=["{column}"]', 1), ('records="readings"', 2)):
+        assert line in str(stopped.value)
+        assert store.job(job_of(job.format(line))) == [(count,)]
+
+
+def test_a_table_with_an_undeclared_column_is_not_skipped_silently(store):
+    store.add(written(SITES))
+    store.add(written(WIDE))
+    job = "Observations(records='rows', {}).where(lambda r: r.fields.get('Rain')).key('Habitat')"
+    job += ".aggregate(n=Count())"
+    line = 'columns=["Rain"]'
+    with pytest.raises(BadFile, match=re.escape(line)):
+        store.job(job_of(job.format("")))
+    assert store.job(job_of(job.format(line))) == [(None, 3)]
+
+
+def test_a_live_field_in_another_spelling_must_be_declared(store):
+    store.records.append(live("pond", "light", {"value": 6, "depth": 3}))
+    job = "Observations('light', {}).value(lambda r: r.fields.get('Depth', 0)).aggregate(x=Sum())"
+    line = 'columns=["Depth"]'
+    with pytest.raises(BadFile, match=re.escape(line)):
+        store.job(job_of(job.format("")))
+    assert store.job(job_of(job.format(line))) == [(3,)]
 
 
 def test_a_plain_count_counts_rows_and_other_readings(store):
