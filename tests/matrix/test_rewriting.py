@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import runpy
 import shutil
 import tempfile
@@ -31,7 +32,12 @@ FILTERED = "Observations('temperature').where(f).aggregate(x=Mean())"
 CASES = {
     "another_reading": ("r.fields.get({}, 0) < 80", "humidity", FILTERED, 20),
     "text": ("{0} in r.fields and r.fields[{0}] == 'rain'", "sky", FILTERED, 10),
-    "once_per_row": ("r.fields[{}]", "humidity", "Observations().value(f).aggregate(x=Sum())", 130),
+    "once_per_row": (
+        "r.fields[{}]",
+        "humidity",
+        "Observations(records='rows').value(f).aggregate(x=Sum())",
+        130,
+    ),
 }
 """The body of a function, the column that it reads, the job and its result."""
 
@@ -94,14 +100,13 @@ def rows_of(job, data):
 def test_rewriting_a_job_changes_no_result(data, tmp_path, case):
     body, column, job, expected = CASES[case]
     plain = body.format(repr(column))
-    logged = "r.kind, r.value" if job == FILTERED else "r"  # only a selected kind settles the records
     functions = {
         "plain": f"def f(r): return {plain}",
         "moved": f"from moved_{case} import f",
         "computed": f"def f(r): return {body.format(f'{column.upper()!r}.lower()')}",
         "other_object": "class Site: kind = value = 1\n"
         f"def f(r, site=Site): return site.kind and site.value and ({plain})",
-        "logged": f"def f(r):\n    print({logged}, r.device, r.fields['sky'])\n    return {plain}",
+        "logged": f"def f(r):\n    print(r.kind, r.value, r.device, r.fields['sky'])\n    return {plain}",
     }
     path = tmp_path / "job.py"
     for form, function in functions.items():
@@ -162,7 +167,8 @@ HIDDEN = {
     "only_logged": (POND, "Observations(device='p', records='readings').value(logged).aggregate(x=Sum())", 4),
     "other_table": (
         METERS,
-        "Observations(device='m').where(lambda r: not r.fields.get('depth') and r.kind).aggregate(x=Sum())",
+        "Observations(device='m', records='readings')"
+        ".where(lambda r: not r.fields.get('depth') and r.kind).aggregate(x=Sum())",
         500,
     ),
     "computed_kind": (POND, "Observations('Water ' + 'Temp (°F)').aggregate(x=Sum())", 118),
@@ -194,11 +200,13 @@ HIDDEN = {
         502,
     ),
 }
-MAY_STOP = ("wrapped", "fahrenheit", "unrelated", "computed_unrelated")
-HEAD = """from birdhouse import Observations, Sum
+NEED_NO_ADVICE = ("only_logged", "other_table", "computed_kind", "kept_column", "kept_rows")
+ADVICE = r'(records="\w+", )?(kinds|columns)=\[.*?\]|records="\w+"|units="keep"'
+HEAD = """from functools import partial
+from birdhouse import Mean, Observations, Sum
 from pond import depth
 def logged(r):
-    print(r.fields["DEPTH".lower()])
+    print(r.fields["htped"[::-1]])
     return 1
 """
 
@@ -221,15 +229,16 @@ def store(modules, shared_servers):
 
 
 def rows_after_advice(path, data):
-    """The rows of a job file, after adding the line that its error suggests."""
-    try:
-        return rows_of(str(path), data)
-    except BirdhouseError as error:
-        text = path.read_text()
-        if 'records="rows"' in str(error):
-            path.write_text(text.replace("Observations()", 'Observations(records="rows")'))
-        else:
-            path.write_text(text + str(error).split("`")[1])
+    """The rows of a job file, after adding the first line that each of its errors suggests."""
+    for _ in range(2):
+        try:
+            return rows_of(str(path), data)
+        except BirdhouseError as error:
+            advice = re.search(ADVICE, str(error))
+            if not advice:
+                raise
+            declared = f"Observations = partial(Observations, {advice[0]})\njob ="
+            path.write_text(path.read_text().replace("job =", declared))
     return rows_of(str(path), data)
 
 
@@ -241,13 +250,17 @@ def test_hidden_names_and_kept_units_give_one_result(store, tmp_path, case, rout
     path.write_text(f"{HEAD}job = {job}\n")
     file.write_text(table)
     data = store if route == "store" else file
-    rows = rows_after_advice(path, data) if case in MAY_STOP else rows_of(str(path), data)
+    rows = rows_of(str(path), data) if case in NEED_NO_ADVICE else rows_after_advice(path, data)
     assert [row["x"] for row in rows] == [expected]
 
 
 SPELLINGS = {
-    "series": (PROBES, "('moisture').where(lambda r: r{}).key('device')", "sensor"),
-    "device": (PROBES, "('moisture').where(lambda r: r.fields['sensor']).key(lambda r: r{})", ".device"),
+    "series": (PROBES, "('moisture', columns=['sensor']).where(lambda r: r{}).key('device')", "sensor"),
+    "device": (
+        PROBES,
+        "('moisture', columns=['sensor']).where(lambda r: r.fields['sensor']).key(lambda r: r{})",
+        ".device",
+    ),
     "value": (
         POND,
         "(device='p', records='readings').value(lambda r: r.fields['depth'] * (r{} or 0))",
@@ -265,7 +278,11 @@ SPELLINGS = {
         "depth",
     ),
     "event": (VISITS, "('event').value(lambda r: len(r{} or ''))", "bird species"),
-    "only_events": (VISITS, "().value(lambda r: len(r{} or '?'))", "Bird Species"),
+    "only_events": (
+        VISITS,
+        "(records='rows', columns=['Bird Species']).value(lambda r: len(r{} or '?'))",
+        "Bird Species",
+    ),
 }
 """A table, a job, and the column or attribute that it reads."""
 
@@ -277,28 +294,28 @@ def test_a_computed_name_gives_the_result_of_a_literal(store, tmp_path, case):
     file.write_text(table)
     literal, computed = f".fields.get({name!r})", f".fields.get({name[::-1]!r}[::-1])"
     if name.startswith("."):
-        literal, computed = name, f".__getattribute__({name!r}[1:])"
+        literal, computed = name, f".__getattribute__({name[:0:-1]!r}[::-1])"
     for data in [file] if table == PROBES else [file, store]:
         path.write_text(f"{HEAD}job = Observations{job.format(literal)}.aggregate(x=Sum())\n")
         expected = rows_of(str(path), data)
         assert expected
         path.write_text(f"{HEAD}job = Observations{job.format(computed)}.aggregate(x=Sum())\n")
-        assert rows_after_advice(path, data) == expected, data
+        assert rows_of(str(path), data) == expected, data
 
 
 DEPTH = "value(lambda r, c='depth': r.fields.get(c, 0))"
 RELEASED = {
-    "window": (f"().{DEPTH}.window('1h').aggregate(x=Sum())", [3, 4]),
-    "key": (f"(device='[mp]').key('device').{DEPTH}.aggregate(x=Mean())", [0, 3.5]),
+    "window": (f"(records='rows', columns=['depth']).{DEPTH}.window('1h').aggregate(x=Sum())", [3, 4]),
+    "key": (f"(device='[mp]', records='readings').key('device').{DEPTH}.aggregate(x=Mean())", [0, 3.5]),
 }
 """A job over the store, and its result in release 0.4.0."""
 
 
 @pytest.mark.parametrize("case", RELEASED)
-def test_released_jobs_with_hidden_names_keep_their_results(store, tmp_path, case):
+def test_released_jobs_keep_their_results_with_a_declaration(store, tmp_path, case):
     job, expected = RELEASED[case]
     path = tmp_path / "job.py"
-    path.write_text(f"from birdhouse import Mean, Observations, Sum\njob = Observations{job}\n")
+    path.write_text(f"{HEAD}job = Observations{job}\n")
     assert sorted(row["x"] for row in rows_of(str(path), store)) == expected
 
 

@@ -179,7 +179,8 @@ def job_of(text):
         (WIDE, "Observations('temp').where(lambda r: r.fields.get('Rain')).aggregate(m=Mean())"),
         (
             WIDE,
-            "Observations(records='rows').where(lambda r: r.fields['Temp']).aggregate(m=('Soil (°F)', Mean()))",
+            "Observations(records='rows').where(lambda r: r.fields['Temp'])"
+            ".aggregate(m=('Soil (°F)', Mean()))",
         ),
         (WIDE, FORGIVING),
         (WIDE, f"{WARM_SOIL}.aggregate(m=('Soil', Mean()))"),
