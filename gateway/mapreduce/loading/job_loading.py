@@ -124,11 +124,11 @@ def _load_uncached(source: JobSource) -> Job:
         job = replace(job, units="keep")
     if IMPORTED_PARAMETER in source.parameters:
         wanted = wanted_of(source, job)
-        # The gateway could not look up a computed kind, so tasks need the tables to check it.
+        job = replace(job, rebuilds_rows=imported.needs_rows(wanted))
+        # The gateway could not look up a computed kind. A task checks it, even if no stored key matches it.
         hides_kinds = not set(shown_strings(source)).issuperset(wanted.kind_names)
-        job = replace(job, rebuilds_rows=hides_kinds or imported.needs_rows(wanted))
         # The job may ask for any cell of a row, or needs the cell with the row's unit.
-        if may_read_rows(source, job) or job.units == "keep":
+        if hides_kinds or may_read_rows(source, job) or job.units == "keep":
             job = replace(
                 job, rebuilds_rows=True, imported=msgspec.structs.replace(imported, row_kinds=("*",))
             )
