@@ -94,8 +94,10 @@ def check_mapper(data: Data, question: Question) -> None:
         cells = [record.fields["Species"], record.fields["Tag ID"], record.fields.get("Confidence")]
         yield json.dumps([record.device, record.kind, record.t_event, *cells]), 1
 
-    mapper = event if question.table.has_events else reading
-    job = birdhouse.Observations(question.kind).map(mapper, lambda key, ones: sum(ones))
+    mapper, declared = reading, {"records": "readings", "units": "convert"}
+    if question.table.has_events:
+        mapper, declared = event, {"records": "rows", "columns": ["Species", "Tag ID", "Confidence"]}
+    job = birdhouse.Observations(question.kind, **declared).map(mapper, lambda key, ones: sum(ones))
     records = []
     for row in _query(data, question, job).rows:
         key, count = row.values()
