@@ -25,9 +25,6 @@ from gateway.tables.columns.views import (
 )
 from gateway.tables.layout import Field, Layout
 
-COMMON_NAMES = ("device", "kind", "time", "unit")
-"""Nearly every table has these, so a job does not select tables by them."""
-
 
 def check_files(plan: InputPlan, wanted: Wanted) -> None:
     """Raise BadFile if the job must declare more to read these files."""
@@ -92,7 +89,7 @@ def with_checked_fields(records: Iterable[Record], wanted: Wanted) -> Iterator[R
 def check_skipped(fields: tuple[object, ...], mentions: tuple[str, ...]) -> None:
     """Raise BadFile if a skipped record has a column that the job mentions. Declaring it keeps the record."""
     for name in mentions:
-        if name not in COMMON_NAMES and columns_called(name, list(map(str, fields))):
+        if name != "unit" and columns_called(name, list(map(str, fields))):
             raise column_question(name, "and would skip records that have it")
 
 
@@ -145,8 +142,9 @@ def _check_spelling(kind: str, wanted: Wanted) -> None:
             choices = {_line("kinds", name): "records get this spelling"}
             if wanted.kinds or name in wanted.compared_kinds:  # declaring it would not rename the kind
                 choices = {}
-            choices[_line("columns", name)] = "it is a column in record.fields"
-            choices[_line("kinds", kind)] = f"the job compares kinds only with {kind!r}"
+            if name not in wanted.compared_kinds:
+                choices[_line("columns", name)] = "it is a column in record.fields"
+            choices[_line("kinds", kind)] = f"the job compares kinds with {kind!r}, and never with {name!r}"
             raise _question(f"the job has the text {name!r}, but the kind is spelled {kind!r}", choices)
 
 

@@ -26,7 +26,7 @@ from gateway.mapreduce.aggregates.direction import MeanDirection
 from gateway.mapreduce.aggregates.time_weighted import TimeWeighted
 from gateway.mapreduce.inputs.splits import Selection
 from gateway.mapreduce.jobs import is_ready_made
-from gateway.mapreduce.loading.job_text import has_attribute, used_strings
+from gateway.mapreduce.loading.job_text import has_attribute, optional_fields, used_strings
 from gateway.mapreduce.model.getters import (
     Export,
     attributes_of,
@@ -112,10 +112,15 @@ def _for_code(named: Wanted, source: JobSource, job: Job) -> Wanted:
     groups_readings = "kind" in named.attributes and not named.aggregated
     has_kinds = job.records != "rows" or bool(job.kinds) or "kind" in named.attributes
     strings = [] if is_ready_made(source) else used_strings(source)
-    declared = {*named.kinds, *named.columns, "value"}
+    # These usually name a key. As a column that a record lacks, they fail unless they are optional.
+    labels = {"device", "kind", "time"}.difference(optional_fields(source))
+    declared = {*named.kinds, *named.columns, *labels, "value"}
+    reads_columns = bool(named.columns) or has_attribute(source, "fields")
+    reads_values = "value" in named.attributes or has_attribute(source, "value")
     return replace(
         named,
         has_code=True,
+        may_only_read_columns=reads_columns and not reads_values,
         # These three only spare the job the errors about columns that it never mentions.
         is_complete=bool(named.kinds) and not has_attribute(source, "fields"),
         unread=tuple(role for role in named.unread if not has_attribute(source, role)),

@@ -71,6 +71,8 @@ class Wanted(msgspec.Struct, frozen=True):
     """Whether it could take rows or readings, because it neither states its `records` nor selects a kind."""
     has_code: bool = False
     """Whether the user's functions get its records, and so may read anything."""
+    may_only_read_columns: bool = False
+    """Whether its functions seem to read no `value`. It may then expect the rows that have none."""
     counts: bool = False
     """Whether the job only counts rows. It then treats them as events, whatever shape was detected."""
     compared_kinds: tuple[str, ...] = ()
@@ -180,7 +182,9 @@ def must_state_records(layout: Layout, wanted: Wanted) -> bool:
     if not wanted.has_open_records or not layout.wide:
         return False
     if wanted.has_code:
-        return len(layout.fields) > 1 or layout.shape == "events"
+        names = (*wanted.columns, *wanted.mentions) if wanted.may_only_read_columns else ()
+        names_column = any(find_column(layout, name) for name in names)
+        return len(layout.fields) > 1 or layout.shape == "events" or names_column
     # In an event log, `value` is a column of the row (`possible_values`).
     if len(layout.fields) < 2 or (layout.shape == "events" and "kind" not in wanted.attributes):
         return False

@@ -171,7 +171,8 @@ def test_numbers_without_a_kind_are_temperatures_only_if_the_job_declares_it(tmp
 @either_form
 @pytest.mark.parametrize("table", [ONE_COLUMN, LONG.replace("value", "rain").replace(",rain,2", ",wind,2")])
 def test_rows_with_one_reading_need_no_records(tmp_path, table, as_object):
-    assert sums(written(tmp_path, table), "0, record.fields['rain']", as_object=as_object) == {0: 6}
+    pair = "0, (record.value + record.fields['rain']) / 2"
+    assert sums(written(tmp_path, table), pair, as_object=as_object) == {0: 6}
 
 
 @pytest.mark.parametrize(

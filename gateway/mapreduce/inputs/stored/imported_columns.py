@@ -104,7 +104,9 @@ def _selecting_columns(tables: Sequence[ImportedTable], wanted: Wanted) -> list[
     """The names that would limit a job to the tables that have them, if it declared them and read rows."""
     if not wanted.has_code or not (wanted.rows or wanted.has_open_records):
         return []
-    names = [name for name in (*wanted.columns, *wanted.mentions) if name not in declarations.COMMON_NAMES]
+    names = [
+        name for name in (*wanted.columns, *wanted.mentions) if name != "unit"
+    ]  # any reading may have it
     return [name for name in names if any(find_column(table.layout, name) for table in tables)]
 
 

@@ -296,7 +296,7 @@ def live(device, kind, value):
     return Observation(ObservationId(device, UNNUMBERED), kind, 1.8e9, 1.8e9, msgspec.msgpack.encode(value))
 
 
-@pytest.mark.parametrize("column", ["Species", "Station"])
+@pytest.mark.parametrize("column", ["Species", "Station", "device"])
 def test_a_filter_by_a_column_says_whether_it_takes_live_readings(store, column):
     rows = "2024-05-01T06:00Z,Robin,3\n2024-05-01T07:00Z,Wren,4\n"
     store.add(written(f"time,{column},calls\n{rows}"), shape="events" if column == "Species" else "readings")
@@ -307,6 +307,18 @@ def test_a_filter_by_a_column_says_whether_it_takes_live_readings(store, column)
     for line, count in ((f'records="rows", columns=["{column}"]', 1), ('records="readings"', 2)):
         assert line in str(stopped.value)
         assert store.job(job_of(job.format(line))) == [(count,)]
+
+
+@pytest.mark.integration
+def test_a_job_says_whether_it_counts_the_rows_without_their_only_value(store):
+    path = written("time,device,level,note\n1700000000,x,5,wet\n1700000060,x,,wet\n1700000120,x,6,wet\n")
+    store.add(path)
+    job = "Observations({}).where(lambda r: r.fields['note'] == 'wet').aggregate(n=Count())"
+    for run in (store.job, lambda source: rows_of(run_local(source, [Path(path)]))):
+        with pytest.raises(BadFile, match='records="rows"'):
+            run(job_of(job.format("")))
+        assert run(job_of(job.format("records='rows'"))) == [(3,)]
+        assert run(job_of(job.format("records='readings'"))) == [(2,)]
 
 
 def test_a_table_with_an_undeclared_column_is_not_skipped_silently(store):
