@@ -1,7 +1,10 @@
 """Plans a job's input: which files it reads, where they have gaps, and which of their rows are copies.
 
-Finding the downloads within a file needs a pass over every file, and few files have any. So a job runs first,
-and is planned and run again only if its findings allow a repeat.
+A *copy* is a row that two overlapping exports of a logger both have, and that counts once. The exports may be
+two files, or *downloads* that were appended to one file, whose copies are *repeats*.
+
+Finding repeats needs a pass over every file, and few files have any. So a job runs first, and is planned and
+run again only if its findings allow a repeat.
 """
 
 from __future__ import annotations

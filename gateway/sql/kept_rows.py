@@ -19,7 +19,7 @@ import numpy as np
 from gateway.mapreduce.columnar.batch import Mask
 from gateway.mapreduce.columnar.cells import combinations, names_in
 from gateway.mapreduce.columnar.chunks import Chunk
-from gateway.mapreduce.columnar.readings import Wanted
+from gateway.mapreduce.columnar.readings import BatchSpec
 from gateway.mapreduce.columnar.summary import GroupQuery, Groups, Summarized, Summarizer
 from gateway.mapreduce.output.parquet import literal
 from gateway.sql.exported_parts import ExportedParts
@@ -33,7 +33,7 @@ ROWS_MIN = 1 << 16
 class Keeper(Summarizer):
     """Checks the chunks of one split. It adds the kept rows to `parts`."""
 
-    def __init__(self, database: Any, wanted: Wanted, parts: ExportedParts) -> None:
+    def __init__(self, database: Any, wanted: BatchSpec, parts: ExportedParts) -> None:
         super().__init__(database, wanted, windows=None)
         self._parts = parts
         self._last_query: _KeepingQuery | None = None
@@ -72,7 +72,7 @@ class _KeepingQuery(GroupQuery):
     may_leave_rows = False
     """Merging them with the kept rows, in the order of their lines, takes as long as loading all rows."""
 
-    def __init__(self, database: Any, chunk: Chunk, wanted: Wanted, table: str) -> None:
+    def __init__(self, database: Any, chunk: Chunk, wanted: BatchSpec, table: str) -> None:
         super().__init__(database, chunk, wanted, None)
         self._table = table
         self._rows = ""

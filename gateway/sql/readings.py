@@ -14,7 +14,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from gateway.mapreduce.columnar.scan import Wanted, scan
+from gateway.mapreduce.columnar.scan import BatchSpec, scan
 from gateway.mapreduce.compute.examination import findings_in
 from gateway.mapreduce.compute.profiling import profiling
 from gateway.mapreduce.compute.requests import BUDGET_BYTES, MapRequest
@@ -70,7 +70,7 @@ def readings_of_files(database: Any, folder: Path, source: JobSource, plan: Inpu
         for n, split in enumerate(splits):
             with profiling(MapRequest(source, split, f"m{n}", fingerprints=True), job, scratch) as profiler:
                 assert profiler is not None
-                wanted = Wanted(job.source, _fields_of_split(split))
+                wanted = BatchSpec(job.source, _fields_of_split(split))
                 keeper = Keeper(database, wanted, parts)
                 for piece in scan(database, [split], wanted, bad_rows.add, BUDGET_BYTES, keeper):
                     for summary in piece.summaries:

@@ -36,7 +36,7 @@ from gateway.mapreduce.columnar.batch import (
 from gateway.mapreduce.columnar.operands import ATTRIBUTE_OF, Cells, Operand, cells_of, operand_of, present
 from gateway.mapreduce.columnar.panes import panes_of
 from gateway.mapreduce.columnar.readings import VALUE as VALUE_NAME
-from gateway.mapreduce.columnar.readings import Wanted
+from gateway.mapreduce.columnar.readings import BatchSpec
 from gateway.mapreduce.columnar.states import DIGIT_BITS, MEASURES, Measure, States
 from gateway.mapreduce.columnar.summary import DIGITS, Summary
 from gateway.mapreduce.data import keys
@@ -85,14 +85,14 @@ def takes_summaries(grouping: Grouping) -> bool:
     return all(ATTRIBUTE_OF.get(getter) in ("device", "kind") for getter in grouping.key_parts)
 
 
-def wanted_by(grouping: Grouping, selection: Selection) -> Wanted:
+def wanted_by(grouping: Grouping, selection: Selection) -> BatchSpec:
     """What the batches of a job must hold."""
     getters = [*grouping.key_parts, *(column.value for column in grouping.columns)]
     names: dict[Getter, str] = {getter: getter.name for getter in getters if isinstance(getter, Field)}
     fields = tuple(names.values())
     names |= dict.fromkeys((VALUE, reading, event), VALUE_NAME)
     numeric = frozenset(names[getter] for getter in grouping.numeric if getter in names)
-    return Wanted(selection, fields, numeric, gaps=bool(grouping.time_weighted))
+    return BatchSpec(selection, fields, numeric, gaps=bool(grouping.time_weighted))
 
 
 def aggregated(batch: Batch, grouping: Grouping, budget_bytes: int) -> Iterator[States | list[Pair]]:

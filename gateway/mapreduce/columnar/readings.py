@@ -38,8 +38,8 @@ _convert = lru_cache(1 << 15)(convert)
 """Cached, because a sensor has few distinct values, which recur in every chunk."""
 
 
-class Wanted(NamedTuple):
-    """What a task needs of its tables."""
+class BatchSpec(NamedTuple):
+    """Which records and fields a task needs in its batches."""
 
     selection: Selection = Selection()
     fields: tuple[str, ...] = ()
@@ -49,7 +49,7 @@ class Wanted(NamedTuple):
     """Whether batches must tell a marker from an absent field. See `Batch.marked`."""
 
 
-def sources_of(layout: Layout, wanted: Wanted) -> list[tuple[Field | None, dict[str, Field | None]]]:
+def sources_of(layout: Layout, wanted: BatchSpec) -> list[tuple[Field | None, dict[str, Field | None]]]:
     """For each record of a row: its column if the table is wide, and the columns of its wanted fields."""
     takes = matcher(wanted.selection.kind)
     kinds: Sequence[Field | None] = [None]
@@ -83,7 +83,7 @@ class _Records(NamedTuple):
 class Readings:
     """The records of a chunk that has rows. Raises BadFile."""
 
-    def __init__(self, database: Any, chunk: Chunk, wanted: Wanted) -> None:
+    def __init__(self, database: Any, chunk: Chunk, wanted: BatchSpec) -> None:
         self._chunk = chunk
         self._wanted = wanted
         self._layout = layout = chunk.layout

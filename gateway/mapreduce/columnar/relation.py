@@ -5,7 +5,7 @@ The row reader (`gateway.tables.parsing.rows`) defines a row. A `Relation` gets 
 1. DuckDB converts the *plain* cells, such as `21.5`, which mean the same in every table.
 2. The row reader's own functions convert each distinct other cell, such as `NA`, `1,234` or an error code.
 3. A row is *usual* if both succeed and a batch can hold the results. The row reader gets all other rows
-   (`Chunk.unread`), and words every error.
+   (`Chunk.unread`), and writes every error message.
 
 `summary` groups a relation inside DuckDB. Everything else fetches it as `Rows`.
 

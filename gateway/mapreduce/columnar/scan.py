@@ -19,7 +19,7 @@ from msgspec.structs import replace
 
 from gateway.mapreduce.columnar.batch import Batch, Mask
 from gateway.mapreduce.columnar.chunks import Chunk, Table, parquet_chunks, text_chunks
-from gateway.mapreduce.columnar.readings import Readings, Wanted, sources_of
+from gateway.mapreduce.columnar.readings import BatchSpec, Readings, sources_of
 from gateway.mapreduce.columnar.summary import Summarizer, Summary
 from gateway.mapreduce.data.records import Record, Row, UnnumberedRow
 from gateway.mapreduce.inputs.row_kinds import aliased
@@ -27,7 +27,7 @@ from gateway.mapreduce.inputs.splits import FileSplit
 from gateway.tables.layout import Layout
 from gateway.tables.parsing import rows
 
-__all__ = ["Piece", "Wanted", "obstacle", "scan"]
+__all__ = ["BatchSpec", "Piece", "obstacle", "scan"]
 
 OnSkipped = Callable[[str, str], None]
 """Called with the location and the reason for each bad row."""
@@ -75,7 +75,7 @@ def obstacle(split: FileSplit) -> str:
 def scan(
     database: Any,
     splits: Sequence[FileSplit],
-    wanted: Wanted,
+    wanted: BatchSpec,
     left_out: OnSkipped,
     budget_bytes: int,
     summarizer: Summarizer | None = None,
@@ -112,7 +112,7 @@ def scan(
 def _chunks(
     database: Any,
     splits: Sequence[FileSplit],
-    wanted: Wanted,
+    wanted: BatchSpec,
     budget_bytes: int,
     chunk_rows: Callable[[int], int],
 ) -> Iterator[Chunk]:
@@ -139,7 +139,7 @@ def _shared_layout(table: Table) -> Layout:
 
 
 def _pieces(
-    database: Any, chunk: Chunk, wanted: Wanted, left_out: OnSkipped, summarizer: Summarizer | None
+    database: Any, chunk: Chunk, wanted: BatchSpec, left_out: OnSkipped, summarizer: Summarizer | None
 ) -> Iterator[Piece]:
     layout = chunk.layout
     usual = np.ones(chunk.size, bool)

@@ -28,7 +28,7 @@ from gateway.mapreduce.columnar.batch import (
     Values,
     is_held_number,
 )
-from gateway.mapreduce.columnar.readings import VALUE, Wanted
+from gateway.mapreduce.columnar.readings import VALUE, BatchSpec
 from gateway.mapreduce.data.records import Record
 from gateway.mapreduce.data.sorted_runs import Pair
 from gateway.mapreduce.inputs.split_file import parts_in
@@ -69,7 +69,7 @@ class TakesPieces(Protocol):
 
 
 def scan_stored(
-    file: BinaryIO, wanted: Wanted, view: StoredView, budget_bytes: int, *, holds_events: bool = True
+    file: BinaryIO, wanted: BatchSpec, view: StoredView, budget_bytes: int, *, holds_events: bool = True
 ) -> Iterator[StoredPiece]:
     """Read a file of `SplitReader`."""
     takes = wanted.selection.takes()
@@ -189,7 +189,7 @@ class _Payload(NamedTuple):
 def _value_field(
     runs: list[_Run],
     payload_cache: dict[bytes, _Payload | None],
-    wanted: Wanted,
+    wanted: BatchSpec,
     view: StoredView,
     *,
     holds_events: bool,
@@ -220,7 +220,7 @@ def _value_field(
     return shared_field or _EVENTS
 
 
-def _payload(record: Record, wanted: Wanted, view: StoredView) -> _Payload:
+def _payload(record: Record, wanted: BatchSpec, view: StoredView) -> _Payload:
     fields = record.fields
     unit = fields["unit"] if type(fields.get("unit")) is str else ""
     value_field = _EVENTS

@@ -27,7 +27,7 @@ from gateway.mapreduce.columnar.batch import WHOLE_LIMIT, Doubles, Integers, Mas
 from gateway.mapreduce.columnar.cells import constant, or_nan, text_of
 from gateway.mapreduce.columnar.chunks import Chunk, reading_errors
 from gateway.mapreduce.columnar.panes import panes_of
-from gateway.mapreduce.columnar.readings import VALUE, Wanted, aliased_kinds, selected, sources_of
+from gateway.mapreduce.columnar.readings import VALUE, BatchSpec, aliased_kinds, selected, sources_of
 from gateway.mapreduce.columnar.relation import Relation
 from gateway.mapreduce.columnar.states import DIGIT_BITS
 from gateway.mapreduce.columnar.times import clock_of
@@ -77,7 +77,7 @@ class Summarizer:
     are skipped before the next trial.
     """
 
-    def __init__(self, database: Any, wanted: Wanted, windows: Windows | None) -> None:
+    def __init__(self, database: Any, wanted: BatchSpec, windows: Windows | None) -> None:
         self._database = database
         self._wanted = wanted
         self._windows = windows
@@ -124,7 +124,7 @@ class Summarizer:
         return summarized
 
 
-def _is_supported(chunk: Chunk, wanted: Wanted) -> bool:
+def _is_supported(chunk: Chunk, wanted: BatchSpec) -> bool:
     """Whether the chunk can be summarized: each record must be one number that needs no conversion."""
     layouts = [stretch.table.layout for stretch in chunk.stretches]
     if layouts[0].units or layouts[0].column_units or layouts[0].shape != "readings":
@@ -159,7 +159,7 @@ class GroupQuery:
     may_leave_rows = True
     """Whether the clean groups are summarized although others are not."""
 
-    def __init__(self, database: Any, chunk: Chunk, wanted: Wanted, windows: Windows | None) -> None:
+    def __init__(self, database: Any, chunk: Chunk, wanted: BatchSpec, windows: Windows | None) -> None:
         self._database = database
         self._chunk = chunk
         self._selection = wanted.selection

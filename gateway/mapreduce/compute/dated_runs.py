@@ -14,7 +14,7 @@ from typing import Any
 import numpy as np
 from msgspec.structs import replace
 
-from gateway.mapreduce.columnar.scan import Wanted, scan
+from gateway.mapreduce.columnar.scan import BatchSpec, scan
 from gateway.mapreduce.compute.files import records_of_table
 from gateway.mapreduce.compute.input_size import is_large_enough
 from gateway.mapreduce.data.records import Record, UnnumberedRow
@@ -122,7 +122,7 @@ def _times(files: list[FileSplit], selection: Selection) -> Iterator[tuple[tuple
         return
     takes = selection.takes()
     with connect() as database:
-        for piece in scan(database, [split], Wanted(selection), lambda *_: None, _CHUNK_BYTES):
+        for piece in scan(database, [split], BatchSpec(selection), lambda *_: None, _CHUNK_BYTES):
             batch = piece.batch
             keys = np.array([batch.file, batch.device.codes, batch.kind.codes])
             order = np.lexsort(keys)

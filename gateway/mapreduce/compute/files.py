@@ -13,9 +13,9 @@ import msgspec
 from gateway.mapreduce.compute.text import lines_of
 from gateway.mapreduce.data.records import AnyRecord, Record, Row, UnnumberedRow
 from gateway.mapreduce.inputs.markers import is_gap_record
+from gateway.mapreduce.inputs.row_fields import Columns
 from gateway.mapreduce.inputs.row_kinds import aliased
 from gateway.mapreduce.inputs.splits import ExpectedInput, FileSplit, Selection, as_bad_file
-from gateway.mapreduce.inputs.stored.row_fields import Columns
 from gateway.observations.readings import from_cell
 from gateway.tables.layout import Field, Layout
 from gateway.tables.opening.blocks import (

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from gateway.mapreduce.aggregates import Unsuitable
 from gateway.mapreduce.columnar.grouping import aggregated, job_obstacle, states_of
-from gateway.mapreduce.columnar.scan import Wanted
+from gateway.mapreduce.columnar.scan import BatchSpec
 from gateway.mapreduce.columnar.stored import TakesPieces
 from gateway.mapreduce.compute.check import Sample
 from gateway.mapreduce.compute.input_size import budget_of, is_worth_columns
@@ -42,14 +42,16 @@ _TIME_S_MAX = 253_402_300_800
 class MapAttempt:
     """One attempt at a map task. The index of the current record is kept in `progress`."""
 
-    def __init__(self, order: MapRequest, job: Job, scratch: Scratch, progress: MutableSequence[int]) -> None:
-        self._order = order
+    def __init__(
+        self, request: MapRequest, job: Job, scratch: Scratch, progress: MutableSequence[int]
+    ) -> None:
+        self._request = request
         self._job = job
         self._operator = job.does
-        self._globals = JobGlobals(order.job)
+        self._globals = JobGlobals(request.job)
         self._scratch = scratch
         self._progress = progress
-        self._budget_bytes = budget_of(order, job)
+        self._budget_bytes = budget_of(request, job)
         self._tries_all = False
 
     def run(self) -> Mapped:
@@ -64,14 +66,14 @@ class MapAttempt:
 
     def _open(self) -> None:
         """Begin at the first record, without any output."""
-        order, job, scratch = self._order, self._job, self._scratch
-        self._left_out = LeftOut(order, job, self._progress, tries_all=self._tries_all)
+        request, job, scratch = self._request, self._job, self._scratch
+        self._left_out = LeftOut(request, job, self._progress, tries_all=self._tries_all)
         self._input: FileInput | StoredInput
-        if isinstance(order.given, str):
-            self._input = StoredInput(order, order.given, job, scratch)
+        if isinstance(request.given, str):
+            self._input = StoredInput(request, request.given, job, scratch)
         else:
-            self._input = FileInput(order, order.given, job, scratch, self._left_out.on_skipped)
-        self._output = MapOutput(job, scratch, order.output)
+            self._input = FileInput(request, request.given, job, scratch, self._left_out.on_skipped)
+        self._output = MapOutput(job, scratch, request.output)
         self._counters = Counters()
         self._slow = Counter[str]()
         """Records that were read one by one, by reason."""
@@ -85,14 +87,14 @@ class MapAttempt:
 
         If the columnar path fails, the row path starts again. It needs less memory, and names records.
         """
-        order, operator = self._order, self._operator
+        request, operator = self._request, self._operator
         if isinstance(operator, TakesPieces) and isinstance(self._input, StoredInput):
-            return self._by_pieces(operator, self._input)
+            return self._export(operator, self._input)
         if self._input.needs_single_records or not isinstance(operator, Grouping):
             return self._by_records()
-        reason = job_obstacle(operator) or input_obstacle(order.given)
-        retries_bad_records = bool(order.suspects or order.skip)
-        if not reason and not retries_bad_records and is_worth_columns(order.given, self._scratch):
+        reason = job_obstacle(operator) or input_obstacle(request.given)
+        retries_bad_records = bool(request.suspects or request.skip)
+        if not reason and not retries_bad_records and is_worth_columns(request.given, self._scratch):
             try:
                 return self._by_columns(operator)
             except MemoryError:
@@ -105,7 +107,9 @@ class MapAttempt:
         return collector
 
     def _write(self, collector: Collector) -> Mapped:
-        for record in self._input.finish():
+        """Finish the output, unless bad records make the attempt fail."""
+        self._input.check_end()
+        for record in self._input.gap_records():
             with suppress(TypeError, ValueError, KeyError):  # the job's key may need a value
                 collector.take(record)
         left_out = self._left_out
@@ -124,7 +128,7 @@ class MapAttempt:
             slow_reads={reason: count for reason, count in self._slow.items() if reason and is_large},
         )
         return Mapped(
-            self._order.output,
+            self._request.output,
             sizes=sizes,
             records=records + left_out.unread,
             watermark_s=self._watermark_s,
@@ -136,25 +140,25 @@ class MapAttempt:
 
     def _by_records(self) -> Collector:
         sample = Sample(self._operator)
-        operator = sample.operator if self._order.checks else self._operator
+        operator = sample.operator if self._request.checks else self._operator
         collector = self._input.units.collector(operator.collector())
         with (
             suppress(TooManyBadRecords),
             self._counters,
-            profiling(self._order, self._job, self._scratch) as profiler,
+            profiling(self._request, self._job, self._scratch) as profiler,
             self._input.records(profiler) as records,
         ):
             self._take_all(records, collector)
         self._progress[0] = NO_RECORD  # a later crash is not caused by a record
-        problem = sample.violation(self._order.job.file)
+        problem = sample.violation(self._request.job.file)
         if problem:
-            raise JobFailed(f"job {self._order.job.name}: {problem}")
+            raise JobFailed(f"job {self._request.job.name}: {problem}")
         return collector
 
-    def _by_pieces(self, export: TakesPieces, stored: StoredInput) -> Collector:
+    def _export(self, export: TakesPieces, stored: StoredInput) -> Collector:
         def other_records() -> Iterator[AnyRecord]:
             """Map each batch directly, and yield the records that no batch holds."""
-            wanted = Wanted(self._job.source, export.fields)
+            wanted = BatchSpec(self._job.source, export.fields)
             for piece, records in stored.stored_pieces(wanted, uses_value=True, holds_events=False):
                 if len(piece.batch):
                     self._exported += len(piece.batch)
@@ -169,9 +173,9 @@ class MapAttempt:
     def _by_columns(self, grouping: Grouping) -> Collector:
         collector = grouping.collector()
         with (
-            self._input.database() as database,
+            self._input.column_memory() as database,
             self._counters,
-            profiling(self._order, self._job, self._scratch) as profiler,
+            profiling(self._request, self._job, self._scratch) as profiler,
         ):
             for piece in self._input.pieces(database, grouping, profiler):
                 for summary in piece.summaries:
@@ -203,7 +207,7 @@ class MapAttempt:
             leave_out = (
                 self._left_out.skip_row if isinstance(error, Unsuitable) else self._left_out.skip_record
             )
-            leave_out(place, describe_error(error, self._order.job.file, "mapper", place))
+            leave_out(place, describe_error(error, self._request.job.file, "mapper", place))
             return
         collector.take(record)
         self._counters.keep()
@@ -214,7 +218,7 @@ class MapAttempt:
 
     def _take_all(self, records: Iterable[AnyRecord], collector: Collector) -> None:
         # The loop runs for every record, so attributes are looked up before it.
-        order = self._order
+        request = self._request
         counters = self._counters
         progress = self._progress
         budget_bytes = self._budget_bytes
@@ -223,18 +227,18 @@ class MapAttempt:
         pending_counts = counters.now
         left_out = self._left_out
         suspects = left_out.suspects
-        is_retry = bool(order.skip or suspects)
+        is_retry = bool(request.skip or suspects)
         watermark_s = -inf
         index = -1
         for index, record in enumerate(records):
             progress[0] = index
-            if is_retry and index in order.skip:
+            if is_retry and index in request.skip:
                 left_out.on_crashed(index, self._input.place_of(record))
                 continue
             try:
                 if is_retry and index in suspects:
                     self._operator.collector().take(record)  # a trial that cannot corrupt the shared states
-                    # A function counts again below. A record counts its guessed value only once.
+                    # A function repeats its counts below. `record.value` is cached, and would not.
                     if not left_out.skips_bad_values:
                         counters.discard()
                 take(record)
@@ -252,12 +256,13 @@ class MapAttempt:
             if collector.size_bytes > budget_bytes and not left_out.failing:
                 progress[0] = NO_RECORD
                 self._output.spill(collector.drain())
+                progress[0] = index
         self._records = index + 1
         self._watermark_s = watermark_s
 
     def _check_time(self, t_event: float) -> None:
         if self._job.window_s and t_event >= _TIME_S_MAX:
             raise JobFailed(
-                f"job {self._order.job.name}: t_event {t_event:.0f} is after the year 9999; "
+                f"job {self._request.job.name}: t_event {t_event:.0f} is after the year 9999; "
                 "times must be Unix seconds, not milliseconds"
             )

@@ -16,7 +16,7 @@ import msgspec
 from gateway.mapreduce.columnar.batch import Batch
 from gateway.mapreduce.columnar.grouping import takes_summaries, wanted_by
 from gateway.mapreduce.columnar.operands import without_fields
-from gateway.mapreduce.columnar.scan import Wanted, obstacle, scan
+from gateway.mapreduce.columnar.scan import BatchSpec, obstacle, scan
 from gateway.mapreduce.columnar.stored import StoredPiece, scan_stored
 from gateway.mapreduce.columnar.summary import Summarizer, Summary
 from gateway.mapreduce.compute.dated_runs import gap_records
@@ -38,7 +38,7 @@ from gateway.mapreduce.inputs.same_instant import distinct
 from gateway.mapreduce.inputs.splits import FOLLOWING, TABLES, FileSplit, Selection
 from gateway.mapreduce.inputs.stored.imported_columns import RowView, check_computed_kinds
 from gateway.mapreduce.inputs.stored.stored_view import StoredView
-from gateway.mapreduce.loading.job_text import has_attribute, may_read_rows
+from gateway.mapreduce.loading.job_text import has_attribute, may_read_other_cells
 from gateway.mapreduce.loading.usage import wanted_of
 from gateway.mapreduce.model.getters import Export
 from gateway.mapreduce.model.grouping import Grouping
@@ -69,7 +69,7 @@ class _Input:
         self._job = job
         self._scratch = scratch
         self._wanted = wanted_of(request.job, job)
-        self._may_read_rows = may_read_rows(request.job, job)
+        self._may_read_other_cells = may_read_other_cells(request.job, job)
         self._budget_bytes = budget_of(request, job)
         self._convert = Converter((*target_units(request.job), *request.units))
         self._view = StoredView(
@@ -90,6 +90,13 @@ class _Input:
     def place_of(self, record: AnyRecord) -> str:
         """Name the current record in a message."""
         return place_of(record, self._file)
+
+    def check_end(self) -> None:
+        """Check the last stored series against the first record of the next split."""
+
+    def gap_records(self) -> Iterable[Record]:
+        """The gap records that follow dated files."""
+        return ()
 
     def facts(self) -> Facts:
         """What the checks have found. Raises JobFailed."""
@@ -128,7 +135,8 @@ class FileInput(_Input):
         has_export = any(file.layout.native for file in files if file.layout)
         yield self._series.watched(records) if has_export else records
 
-    def database(self) -> AbstractContextManager[Any]:
+    def column_memory(self) -> AbstractContextManager[Any]:
+        """Open DuckDB, which has memory of its own."""
         return connect(database_mb(self._job))
 
     def pieces(self, database: Any, grouping: Grouping, profiler: Profiler | None) -> Iterator[Piece]:
@@ -153,8 +161,7 @@ class FileInput(_Input):
             batch = piece.batch if has_fields else without_fields(piece.batch)
             yield Piece(batch, selected(piece.others), piece.reason, piece.summaries)
 
-    def finish(self) -> Iterable[Record]:
-        """The gap records that follow dated files."""
+    def gap_records(self) -> Iterable[Record]:
         return filter(self._job.source.takes(), gap_records(self._split, self._wanted))
 
     def _records_of(self, file: FileSplit, at: int, profiler: Profiler | None) -> Iterable[AnyRecord]:
@@ -165,7 +172,7 @@ class FileInput(_Input):
             file,
             Selection() if profiler else self._job.source,
             self._on_skipped,
-            has_all_columns=self._may_read_rows,
+            has_all_columns=self._may_read_other_cells,
             encoding=self._job.table.encoding,
             on_lines=self._on_lines,
         )
@@ -193,7 +200,7 @@ class StoredInput(_Input):
             with scratch.reading(name + TABLES) as file:
                 tables = msgspec.msgpack.decode(file.read(), type=list[ImportedTable])
             check_computed_kinds(tables, self._wanted, job.imported)
-            if self._may_read_rows or any(table.devices for table in tables):
+            if self._may_read_other_cells or any(table.devices for table in tables):
                 self._rows = RowView(tables, self._wanted, self._view)
         self._drops_copies = request.job.parameters.get(SAME_INSTANT_PARAMETER) == "once"
         self.needs_single_records |= self._drops_copies or bool(self._rows)
@@ -212,7 +219,7 @@ class StoredInput(_Input):
                 self._with_checked_kinds(distinct(records) if self._drops_copies else records)
             )
 
-    def database(self) -> AbstractContextManager[Any]:
+    def column_memory(self) -> AbstractContextManager[Any]:
         """Stored readings need no DuckDB, so their columns may use its memory."""
         return extra_memory(database_mb(self._job))
 
@@ -223,7 +230,7 @@ class StoredInput(_Input):
             yield Piece(piece.batch, others)
 
     def stored_pieces(
-        self, wanted: Wanted, *, uses_value: bool, holds_events: bool = True
+        self, wanted: BatchSpec, *, uses_value: bool, holds_events: bool = True
     ) -> Iterator[tuple[StoredPiece, Iterable[AnyRecord]]]:
         """Yield each piece with the records that its batch does not hold."""
         view = self._view
@@ -236,11 +243,9 @@ class StoredInput(_Input):
                     self.units.add(used, unit or unit_in_name(field))
                 yield piece, self._watched(piece.others)
 
-    def finish(self) -> Iterable[Record]:
-        """Check the last series against the first record of the next split. No further records follow."""
+    def check_end(self) -> None:
         with suppress(FileNotFoundError), Counters(), self._scratch.reading(self._name + FOLLOWING) as file:
             self._series.end_piece(list(self._view.records(file, self._job.source)))
-        return ()
 
     def _watched(self, records: Iterable[AnyRecord]) -> Iterator[AnyRecord]:
         return self._series.watched(self.units.watched(records))
@@ -256,6 +261,7 @@ def input_obstacle(given: str | FileSplit) -> str:
 
 
 def _file_bytes(split: FileSplit) -> int:
+    """The size of the whole file. Raises JobFailed if this worker cannot read it."""
     try:
         with split.file.open("rb"):
             return split.file.stat().st_size

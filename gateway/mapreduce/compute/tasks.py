@@ -24,7 +24,7 @@ from typing import TypeVar
 import msgspec
 
 from gateway.mapreduce.aggregates import Unsuitable
-from gateway.mapreduce.columnar.scan import Wanted, scan
+from gateway.mapreduce.columnar.scan import BatchSpec, scan
 from gateway.mapreduce.columnar.states import has_columnar_states, key_ranges
 from gateway.mapreduce.compute.files import records_of_file
 from gateway.mapreduce.compute.input_size import budget_of, is_worth_columns
@@ -119,7 +119,7 @@ def fingerprint_task(request: MapRequest, scratch: Scratch) -> Mapped:
                 for at, part in enumerate(split.files):
                     _consume(profiler.selected(records_of_file(part, Selection(), _ignore_bad_row), at))
                 return Mapped(request.output)
-            wanted = Wanted(job.source, profiler.fields)
+            wanted = BatchSpec(job.source, profiler.fields)
             with connect() as database:
                 for piece in scan(database, [split], wanted, _ignore_bad_row, budget_of(request, job)):
                     profiler.add(piece.batch, piece.unselected)

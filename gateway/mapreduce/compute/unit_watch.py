@@ -46,7 +46,7 @@ from gateway.mapreduce.inputs.units import (
     units_question,
 )
 from gateway.mapreduce.jobs import is_ready_made
-from gateway.mapreduce.loading.job_text import may_read_rows
+from gateway.mapreduce.loading.job_text import may_read_other_cells
 from gateway.mapreduce.loading.usage import wanted_of
 from gateway.mapreduce.model.directions import expects_radians, for_radians, is_direction, names_radians
 from gateway.mapreduce.model.getters import Export, may_read_payloads
@@ -84,7 +84,7 @@ class UnitWatch:
         self._job = job
         self._wanted = wanted_of(source, job)
         self._keeps_units = "keep" in (job.units, unit_rule(source.parameters))
-        self._may_read_fields = isinstance(job.does, Export) or may_read_rows(source, job)
+        self._may_read_fields = isinstance(job.does, Export) or may_read_other_cells(source, job)
         self._grouping = grouping = job.operator if isinstance(job.operator, Grouping) else None
         self._names_values = "value" in self._wanted.attributes
         self._has_code = may_read_payloads(job.does)

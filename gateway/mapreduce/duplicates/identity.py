@@ -19,7 +19,7 @@ from xxhash import xxh3_128_hexdigest
 
 from edge.observation import Observation, ObservationId
 from gateway.mapreduce.columnar.batch import Batch, Integers, Texts, Values
-from gateway.mapreduce.columnar.scan import Wanted, scan
+from gateway.mapreduce.columnar.scan import BatchSpec, scan
 from gateway.mapreduce.compute.files import SEQUENCE_FIELD, records_by_line
 from gateway.mapreduce.compute.input_size import is_large_enough
 from gateway.mapreduce.compute.map_input import input_obstacle
@@ -152,7 +152,7 @@ def batches_of(split: FileSplit, *, decodes: bool) -> Iterator[Batch]:
     if input_obstacle(split) or not is_large_enough(split):
         yield from _batched(_rows(split, decodes=decodes))
         return
-    wanted = Wanted(fields=tuple(field.name for field in (*split.layout.fields, *split.layout.named)))
+    wanted = BatchSpec(fields=tuple(field.name for field in (*split.layout.fields, *split.layout.named)))
     with connect() as database:
         for piece in scan(database, [split], wanted, lambda where, why: None, _BUDGET_BYTES):
             if len(piece.batch):

@@ -33,6 +33,7 @@ def check_files(plan: InputPlan, wanted: Wanted) -> None:
         if layout and not layout.has_payloads:
             if must_state_records(layout, wanted):
                 raise records_question(wanted, path)
+            # A job that declares this kind gets the thermometers of a column such as `state` (`job_names`).
             if (
                 is_generic_kind(layout.kind_name)
                 and "temperature" in wanted.mentions
@@ -109,6 +110,7 @@ def check_columns(layouts: Sequence[Layout], wanted: Wanted) -> None:
                 continue
             unit = unit_name(field.unit)
             differs = bool(unit) and units.setdefault(field.name, unit) != unit
+            # `layout.units` has the kinds that are converted, and `layout.unit` is the column of units.
             is_converted = kinds.get(field.at) in layout.units or (field.at == layout.unit and layout.units)
             if (differs or (kinds and is_converted)) and not wanted.keeps_units:
                 raise column_question(field.name, "which has several units")

@@ -27,7 +27,7 @@ from gateway.mapreduce.inputs.units import AS_WRITTEN, UNIT_RULE_PARAMETER
 from gateway.mapreduce.jobs import is_ready_made
 from gateway.mapreduce.loading.job_imports import builtins_for
 from gateway.mapreduce.loading.job_modules import own_size_bytes
-from gateway.mapreduce.loading.job_text import may_read_rows, shown_strings
+from gateway.mapreduce.loading.job_text import may_read_other_cells, shown_strings
 from gateway.mapreduce.loading.printing import printing_to_stderr
 from gateway.mapreduce.loading.usage import wanted_of
 from gateway.mapreduce.model.grouping import lag_of
@@ -128,7 +128,7 @@ def _load_uncached(source: JobSource) -> Job:
         # The gateway could not look up a computed kind. A task checks it, even if no stored key matches it.
         hides_kinds = not set(shown_strings(source)).issuperset(wanted.kind_names)
         # The job may ask for any cell of a row, or needs the cell with the row's unit.
-        if hides_kinds or may_read_rows(source, job) or job.units == "keep":
+        if hides_kinds or may_read_other_cells(source, job) or job.units == "keep":
             job = replace(
                 job, rebuilds_rows=True, imported=msgspec.structs.replace(imported, row_kinds=("*",))
             )

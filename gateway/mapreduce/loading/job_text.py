@@ -34,7 +34,7 @@ class _Words(NamedTuple):
 
 
 def shown_strings(source: JobSource) -> list[str]:
-    """All strings of a job's own file and its parameters."""
+    """The strings that a gateway, which never executes a job, looks up in its catalogue."""
     words = _words_of(source.text[:SOURCE_BYTES_MAX])
     return [*words.strings, *words.remarks, *_texts_of_parameters(source)]
 
@@ -55,8 +55,8 @@ def optional_fields(source: JobSource) -> list[str]:
     return [name for words in _all_words(source.text) for name in words.optional_fields]
 
 
-def may_read_rows(source: JobSource, job: Job) -> bool:
-    """False only if a job cannot ask for the other cells of a row, even by reflection or through a module."""
+def may_read_other_cells(source: JobSource, job: Job) -> bool:
+    """False only if a job cannot ask for undeclared columns. A false alarm, as from a comment, costs time."""
     if not has_code(job.does):
         return False
     if source.file == OBJECT_FILE or _WAYS_TO_A_ROW.search(source.text):

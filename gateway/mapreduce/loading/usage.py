@@ -1,7 +1,7 @@
-"""Collects what a job says that it reads.
+"""Collects what a job says that it reads, as a `Wanted`. That class explains the fields.
 
 Named keys and values declare themselves. A function may read anything, so a job with functions declares the
-rest in `records`, `kinds` and `columns`. Its text decides nothing (`job_text`).
+rest in `records`, `kinds` and `columns`. Its text only decides which errors it gets (`job_text`).
 """
 
 from __future__ import annotations

@@ -2,5 +2,4 @@
 
 - How do stored records become rows again? `imported_rows`.
 - How do they get their files' names? Start with `stored_view`, then `imported_kinds` and `imported_columns`.
-- How does a job's code get any column? `row_fields`.
 """

@@ -22,11 +22,11 @@ from gateway.mapreduce.data.records import Record
 from gateway.mapreduce.inputs import declarations
 from gateway.mapreduce.inputs.markers import is_gap_record
 from gateway.mapreduce.inputs.payload_units import Converter
+from gateway.mapreduce.inputs.row_fields import Columns
 from gateway.mapreduce.inputs.split_file import observations_in
 from gateway.mapreduce.inputs.splits import BadFile, Selection
 from gateway.mapreduce.inputs.stored.imported_kinds import ImportedNames, imported_kinds
 from gateway.mapreduce.inputs.stored.imported_rows import Exported, RowBuilder, TableRow
-from gateway.mapreduce.inputs.stored.row_fields import Columns
 from gateway.mapreduce.inputs.stored.stored_view import StoredView, stored_kind
 from gateway.meaning import base_unit, unit_name
 from gateway.observations.formats.reading import kind_name

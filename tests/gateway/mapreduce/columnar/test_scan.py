@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from gateway.mapreduce import JobSource
 from gateway.mapreduce.columnar import cells
-from gateway.mapreduce.columnar.scan import Wanted, scan
+from gateway.mapreduce.columnar.scan import BatchSpec, scan
 from gateway.mapreduce.compute import input_size, left_out, map_attempt, tasks
 from gateway.mapreduce.compute.files import records_of_file
 from gateway.mapreduce.compute.scratch import DiskScratch
@@ -96,7 +96,7 @@ def compare(database, splits, selection=None, budget_bytes=1 << 24):
         expected.update(described(n, record) for record in records)
     takes = selection.takes()
     for piece in scan(
-        database, splits, Wanted(selection, FIELDS), lambda *why: bad.append(why), budget_bytes
+        database, splits, BatchSpec(selection, FIELDS), lambda *why: bad.append(why), budget_bytes
     ):
         taken.update(described_batch(piece.batch))
         others.update(described(n, record) for n, record in piece.others if takes(record))
@@ -271,7 +271,8 @@ def test_the_budget_bounds_a_batch(database, tmp_path):
     path = tmp_path / "a.csv"
     path.write_text("1729990000;21.5\n" * 100_000)
     sizes = [
-        len(chunk.batch) for chunk in scan(database, [whole(path, TIME_AND_VALUE)], Wanted(), print, 1 << 20)
+        len(chunk.batch)
+        for chunk in scan(database, [whole(path, TIME_AND_VALUE)], BatchSpec(), print, 1 << 20)
     ]
     assert sum(sizes) == 100_000
     assert max(sizes) < 40_000
@@ -282,8 +283,8 @@ def test_only_damage_is_blamed_on_the_file(database, tmp_path):
     database.sql("select i, i / 7 from range(200000) r(i)").write_parquet(str(path))
     splits = [whole(path, replace(TIME_AND_VALUE, container="parquet", separator=","))]
     with pytest.raises(MemoryError), connect(memory_mb=2) as small:
-        list(scan(small, splits, Wanted(), print, 1 << 26))
+        list(scan(small, splits, BatchSpec(), print, 1 << 26))
     with path.open("r+b") as file:
         file.write(b"PAR1" + b"\xff" * 99)
     with pytest.raises(BadFile, match="is not readable Parquet"):
-        list(scan(database, splits, Wanted(), print, 1 << 26))
+        list(scan(database, splits, BatchSpec(), print, 1 << 26))

@@ -11,7 +11,7 @@ from msgspec.msgpack import encode
 from edge.observation import Observation, ObservationId
 from edge.sensors.datasets import Measurement
 from gateway.mapreduce import JobSource
-from gateway.mapreduce.columnar.readings import Wanted
+from gateway.mapreduce.columnar.readings import BatchSpec
 from gateway.mapreduce.columnar.stored import scan_stored
 from gateway.mapreduce.compute import input_size, map_attempt
 from gateway.mapreduce.compute.scratch import DiskScratch
@@ -70,7 +70,7 @@ def test_noisy_packed_values_are_not_decoded_one_by_one(monkeypatch):
     split = split_of({"a": [encode({"celsius": n / 7}) for n in range(9000)]}, "packed")
     view = StoredView(views.Wanted())
     monkeypatch.setattr(view, "record", Mock(wraps=view.record))
-    piece, _ = scan_stored(BytesIO(split), Wanted(), view, 1 << 26)
+    piece, _ = scan_stored(BytesIO(split), BatchSpec(), view, 1 << 26)
     assert piece.batch.value.numbers.tolist() == [n / 7 for n in range(9000)]
     assert view.record.call_count < 10
 
@@ -83,7 +83,9 @@ def test_a_small_file_of_many_packed_readings_is_worth_columns(tmp_path):
 
 @pytest.mark.parametrize("form", FORMS)
 def test_plain_series_and_events_become_columns(form):
-    pieces = list(scan_stored(BytesIO(split_of(SERIES, form)), Wanted(), StoredView(views.Wanted()), 1 << 24))
+    pieces = list(
+        scan_stored(BytesIO(split_of(SERIES, form)), BatchSpec(), StoredView(views.Wanted()), 1 << 24)
+    )
     assert {device for piece in pieces for device in piece.batch.device.values} == PLAIN.keys()
     assert {record.device for piece in pieces for record in piece.others} == UNUSUAL.keys()
 

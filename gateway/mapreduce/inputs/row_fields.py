@@ -12,7 +12,7 @@ from gateway.tables.columns.views import column_called
 from gateway.tables.layout import Field, Layout
 from gateway.tables.parsing.cells import EMPTY_CELLS, value_parser
 
-_NO_COLUMNS = ("", "value", EMPTY_CELLS)
+_RESERVED_NAMES = ("", "value", EMPTY_CELLS)
 """These names have a meaning of their own in a record."""
 _Cells = list[str] | Callable[[Field], Any]
 """The texts of a file's row, or a function that gives the value in a column."""
@@ -36,7 +36,7 @@ class Columns:
 
     def _find(self, name: object) -> Field | None:
         """The column for a name that a record's fields lack."""
-        if not isinstance(name, str) or name in _NO_COLUMNS:
+        if not isinstance(name, str) or name in _RESERVED_NAMES:
             return None
         with as_bad_file():
             return column_called(self._layout, name)
