@@ -57,9 +57,10 @@ def plan_job(
     expected = expected_input(source)
     plan = plan_inputs(inputs, expected)
     if not plan.is_compared:
-        check_files(plan, expected.wanted)
+        job = load(source)
+        check_files(plan, expected.wanted, undecided=() if job.units else job.columns)
         check_intervals(source, plan)
-        plan = with_dated_gaps(load(source), plan)
+        plan = with_dated_gaps(job, plan)
     rule = source.parameters.get(SAME_INSTANT_PARAMETER)
     if rule == "keep":
         return replace(plan, is_compared=True, has_marked_repeats=True)

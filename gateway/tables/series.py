@@ -185,7 +185,7 @@ def _summary(layout: Layout, others: str, wanted: Wanted) -> str:
     of_columns = [units for units in layout.column_units.values() if units not in layout.units.values()]
     for conversions in (*layout.units.values(), *of_columns):
         parts += [f"{unit} converted to {target}" for unit, target in conversions.items()]
-    unused = _unused_columns(layout)
+    unused = [at for at in _unused_columns(layout) if layout.names[at] not in wanted.mentions]
     if unused:
         parts.append(f"{others}: {_headings(layout, unused)}")
     lines_above = layout.first_line - layout.unit_lines - layout.header_rows - 1

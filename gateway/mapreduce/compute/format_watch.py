@@ -89,7 +89,7 @@ def _check_only_interval_ends(name: str, job: Job, wanted: Wanted, scratch: Scra
 
 
 def _may_add_up_levels(job: Job, wanted: Wanted) -> bool:
-    if not isinstance(job.operator, Grouping) or level_column(wanted.columns):
+    if not isinstance(job.operator, Grouping) or level_column([*wanted.columns, *wanted.mentions]):
         return False
     return any(isinstance(column.aggregate, Count | Sum) for column in job.operator.columns)
 

@@ -114,7 +114,8 @@ class _Input:
     def _with_checked_kinds(self, records: Iterable[AnyRecord]) -> Iterable[AnyRecord]:
         if not self._wanted.mentions:
             return records
-        return with_checked_kinds(cast("Iterable[Record]", records), self._wanted)
+        compares = has_attribute(self._request.job, "kind")
+        return with_checked_kinds(cast("Iterable[Record]", records), self._wanted, compares=compares)
 
 
 class FileInput(_Input):

@@ -26,8 +26,8 @@ from gateway.tables.columns.views import (
 from gateway.tables.layout import Field, Layout
 
 
-def check_files(plan: InputPlan, wanted: Wanted) -> None:
-    """Raise BadFile if the job must declare more to read these files."""
+def check_files(plan: InputPlan, wanted: Wanted, undecided: Sequence[str]) -> None:
+    """Raise BadFile if the job must declare more for these files. `undecided` is for `check_columns`."""
     tables = []
     for path, layout in zip(plan.read_paths, plan.layouts, strict=True):
         if layout and not layout.has_payloads:
@@ -46,7 +46,7 @@ def check_files(plan: InputPlan, wanted: Wanted) -> None:
                 raise _question(f"the readings have the kind {layout.kind_name!r}", choices, path)
             check_series_columns(layout, wanted, layout.added_to_device)
             tables.append(layout)
-    check_columns(tables, wanted)
+    check_columns(tables, wanted, undecided)
 
 
 def records_question(wanted: Wanted, file: Path | None = None) -> BadFile:
@@ -57,15 +57,18 @@ def records_question(wanted: Wanted, file: Path | None = None) -> BadFile:
         else "the job reads both a column and `value`"
     )
     choices = {
-        'records="rows"': "one record for each row, so a column counts once; read it from record.fields",
-        'records="readings"': "one record for each reading, so a column counts once for each reading",
+        'records="rows"': "one record for each row, if the job reads columns from record.fields",
+        'records="readings"': "one record for each number in a row, if it reads record.kind or record.value",
     }
     return _question(f"the table can be read by row or by reading, and {reads}", choices, file)
 
 
-def with_checked_kinds(records: Iterable[Record], wanted: Wanted) -> Iterator[Record]:
-    """Yield the records. Raises BadFile at a kind that the job spells in another way."""
-    checked = {*wanted.kinds, *wanted.compared_kinds}
+def with_checked_kinds(records: Iterable[Record], wanted: Wanted, *, compares: bool) -> Iterator[Record]:
+    """Yield the records. Raises BadFile at a kind that the job spells in another way.
+
+    A kind that the job selects is checked only if the job `compares` kinds.
+    """
+    checked = set(wanted.compared_kinds if compares else wanted.kind_names)
     for record in records:
         if record.kind not in checked:
             checked.add(record.kind)
@@ -100,27 +103,39 @@ def mentioned_columns(layout: Layout, wanted: Wanted) -> list[Field]:
     return list(filter(None, (find_column(layout, name) for name in names)))
 
 
-def check_columns(layouts: Sequence[Layout], wanted: Wanted) -> None:
-    """Raise BadFile if the job mentions a column that it would get in another unit by declaring it."""
+def check_columns(layouts: Sequence[Layout], wanted: Wanted, undecided: Sequence[str] = ()) -> None:
+    """Raise BadFile if a function may read a column with several units, and has not said how.
+
+    `undecided` are the declared columns of a job that states no rule for units.
+    """
+    if wanted.keeps_units:
+        return
     units: dict[str, str] = {}
     for layout in layouts:
         kinds = {field.at: field.name for field in layout.fields} if layout.wide else {}
-        for field in mentioned_columns(layout, wanted):
-            if field.at in kinds and not wanted.rows:  # a record that is a reading has checked units
-                continue
+        declared = filter(None, (find_column(layout, name) for name in undecided))
+        for field in (*mentioned_columns(layout, wanted), *declared):
+            if field.name == kinds.get(field.at) and not wanted.rows and field.name not in undecided:
+                continue  # it may be compared with `record.kind`; `row_fields` refuses it as a column
             unit = unit_name(field.unit)
             differs = bool(unit) and units.setdefault(field.name, unit) != unit
             # `layout.units` has the kinds that are converted, and `layout.unit` is the column of units.
             is_converted = kinds.get(field.at) in layout.units or (field.at == layout.unit and layout.units)
-            if (differs or (kinds and is_converted)) and not wanted.keeps_units:
-                raise column_question(field.name, "which has several units")
+            if differs or (kinds and is_converted):
+                convert = f'{_line("columns", field.name)}, units="convert"'
+                choices = {
+                    'units="keep"': "each value is as its file has it",
+                    convert: "all values get one unit, whatever a heading says",
+                }
+                raise _question(f"the quantity in the column {field.name!r} has several units", choices)
 
 
 def check_series_columns(layout: Layout, wanted: Wanted, separating: Collection[int] = ()) -> None:
     """Raise BadFile if the job mentions a column that decides about its series, and has not declared it."""
     for field in mentioned_columns(layout, wanted):
         if field.at in separating:
-            raise column_question(field.name, "which is otherwise part of the devices' names")
+            choices = {_line("columns", field.name): "the devices keep these names, unless --device sets one"}
+            raise _question(f"the job has the text {field.name!r}, whose column names the devices", choices)
         if wanted.gaps and field.at not in (layout.device, layout.kind):
             raise column_question(field.name, "which a time-weighted job needs in advance")
 
@@ -140,10 +155,13 @@ def tables_question(name: str) -> BadFile:
 
 def _check_spelling(kind: str, wanted: Wanted) -> None:
     for name in wanted.mentions:
-        if name != kind and key_of(name) and stored_kinds_called(name, [kind]):
-            choices = {_line("kinds", name): "records get this spelling"}
-            if wanted.kinds or name in wanted.compared_kinds:  # declaring it would not rename the kind
-                choices = {}
+        if name == kind or not key_of(name):
+            continue
+        is_alias = bool(stored_kinds_called(name, [kind]))
+        if is_alias or key_of(name) == key_of(kind):
+            choices = {}
+            if is_alias and not wanted.kinds and name not in wanted.compared_kinds:
+                choices[_line("kinds", name)] = "records get this spelling"
             if name not in wanted.compared_kinds:
                 choices[_line("columns", name)] = "it is a column in record.fields"
             choices[_line("kinds", kind)] = f"the job compares kinds with {kind!r}, and never with {name!r}"

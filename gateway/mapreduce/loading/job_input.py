@@ -119,7 +119,7 @@ def _missed_keys(source: JobSource, job: Job) -> MissedKeys:
         return "keep"
     if isinstance(job.operator, Grouping) and job.operator.time_weighted:
         return "add-or-stop"  # time weighting needs each series to be complete and separate
-    if isinstance(job.does, Export):
-        return "add"  # SQL, whose query may tell the other rows apart
-    key_parts = job.operator.key_parts if isinstance(job.operator, Grouping) else ()
-    return "leave" if job.columns or names_of_fields(key_parts) else "add-or-stop"
+    if isinstance(job.operator, Grouping) and names_of_fields(job.operator.key_parts):
+        return "leave"
+    # A query or a function may tell the other rows apart.
+    return "add" if job.columns or isinstance(job.does, Export) else "add-or-stop"

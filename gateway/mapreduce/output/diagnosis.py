@@ -425,7 +425,7 @@ def _sample_files(tables: Sequence[FileSplit]) -> Iterator[FileSplit]:
 
 def _sample(tables: Sequence[FileSplit]) -> Iterator[Record]:
     for table in _sample_files(tables):
-        records = records_of_file(table, Selection())
+        records = records_of_file(table, Selection(), has_all_columns=True)
         yield from (record for record in islice(records, SAMPLE_RECORDS) if isinstance(record, Record))
 
 

@@ -84,13 +84,13 @@ def test_code_that_reads_no_record_does_not_merge_series(extra, tmp_path):
 
 
 @pytest.mark.integration
-def test_a_job_that_declares_a_column_gets_the_devices_of_the_file(tmp_path):
+def test_a_job_that_declares_a_column_gets_the_same_devices_as_any_other(tmp_path):
     (path := tmp_path / "in.csv").write_text(PROBES.replace("temperature", "value"))
     helper = "def sensor(r):\n    return (r.  # the probe\n        fields['sensor'])\n"
     text = IMPORT + helper + MEAN.format(".where(bool).where(lambda r: sensor(r) == 'air')")
     assert 'columns=["sensor"]' in outcome_of("mean", text.replace("'temperature'", ""), path)
     rows, _ = outcome_of("mean", text.replace("'temperature'", "columns=['sensor']"), path)
-    assert rows == [(("a",), {"mean": 30})]
+    assert rows == [(("a/air",), {"mean": 30})]
 
 
 @pytest.mark.sweep(2)

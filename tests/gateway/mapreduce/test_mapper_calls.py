@@ -189,6 +189,28 @@ def test_a_job_that_does_not_follow_the_suffix_must_say_so(tmp_path, name, pair,
     assert sums([path], pair, line) == {0: expected}
 
 
+def test_a_function_that_converts_a_column_itself_is_offered_the_files_units(tmp_path):
+    paths = written(tmp_path, *(f"time,Temp ({unit})\n2025-01-01T00:00Z,50\n" for unit in ("°C", "°F")))
+    pair = "record.device, record.fields.get('Temp (°F)', 0)"
+    for declared in ('records="rows"', 'records="rows", columns=["Temp (°F)"]'):
+        assert offered_lines(paths, pair, declared)[0] == 'units="keep"'
+        assert sums(paths, pair, f'{declared}, units="keep"') == {"0": 0, "1": 50}
+
+
+@pytest.mark.parametrize(("selected", "compared"), [("Rain", "rain"), ("*", "r.a.i.n")])
+def test_a_comparison_that_cannot_match_stops(tmp_path, selected, compared):
+    job = f"Observations({selected!r}).where(lambda r: r.kind == {compared!r}).aggregate(x=Sum())"
+    with pytest.raises(BadFile, match="but the kind is spelled"):
+        table_jobs.run(job, {}, written(tmp_path, LONG))
+
+
+def test_a_column_that_is_read_on_request_is_not_reported_as_missing(tmp_path):
+    paths = written(tmp_path, "time,rain,sky\n2025-01-01T00:00Z,2,grey\n2025-01-01T01:00Z,3,blue\n")
+    job = "Observations('rain').where(lambda r: r.fields.get('sky') == 'grey').aggregate(x=Sum())"
+    outcome = table_jobs.run(job, {}, paths)
+    assert (table_jobs.totals(outcome), outcome.diagnostics) == ([(2,)], ())
+
+
 def test_compressed_text_gives_lines(tmp_path):
     (path := tmp_path / "song.txt.gz").write_bytes(gzip.compress(b"the wren sings\nand so do I\n"))
     assert sums([path], "0, len(record.text.split())") == {0: 7}

@@ -99,7 +99,7 @@ def test_a_function_gets_a_column_with_several_units_only_converted(tmp_path, ta
     paths = written(tmp_path, [*TABLES[table].items(), ("Cost (EUR)", ["0.5"])])
     with pytest.raises(JobFailed, match=problem):
         run(job.format(""), {}, paths)
-    assert totals(run(job.format(f"columns=['usage'], {options}"), {}, paths)) == [(8, 36)]
+    assert totals(run(job.format(f"columns=['usage'], units='convert', {options}"), {}, paths)) == [(8, 36)]
 
 
 @pytest.mark.usefixtures("reader")

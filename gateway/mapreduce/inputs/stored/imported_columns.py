@@ -18,7 +18,7 @@ from operator import attrgetter
 from typing import Any, BinaryIO
 
 from edge.observation import Observation
-from gateway.mapreduce.data.records import Record
+from gateway.mapreduce.data.records import Record, Row
 from gateway.mapreduce.inputs import declarations
 from gateway.mapreduce.inputs.markers import is_gap_record
 from gateway.mapreduce.inputs.payload_units import Converter
@@ -279,6 +279,12 @@ class _TableView:
             first_reading = readings.get(self._layout.fields[0].at)
             if first_reading:
                 record.fields["value"] = first_reading.value
+        if self._wanted.has_code:  # as in a file, the row's fields are only its columns
+            record = Row(
+                record.device, record.sequence, record.kind, record.t_event, record.t_gen, record.fields
+            )
+            record.payload = example.payload  # a selection then matches its stored device
+            del record.fields["value"]
         return record
 
     def _check(self, row: TableRow, selected: list[int]) -> None:

@@ -321,6 +321,12 @@ def test_a_job_says_whether_it_counts_the_rows_without_their_only_value(store):
         assert run(job_of(job.format("records='readings'"))) == [(2,)]
 
 
+def test_a_stored_row_lists_only_its_columns(store):
+    store.add(written("time,rain,wind\n1700000000,2,30\n"))
+    job = "Observations(records='rows').value(lambda r: sum(r.fields.values()) + r.value).aggregate(x=Sum())"
+    assert store.job(job_of(job)) == [(34,)]
+
+
 def test_a_table_with_an_undeclared_column_is_not_skipped_silently(store):
     store.add(written(SITES))
     store.add(written(WIDE))
