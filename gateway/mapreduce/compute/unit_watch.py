@@ -46,8 +46,8 @@ from gateway.mapreduce.inputs.units import (
     units_question,
 )
 from gateway.mapreduce.jobs import is_ready_made
-from gateway.mapreduce.loading.job_text import may_read_other_cells
-from gateway.mapreduce.loading.usage import wanted_of
+from gateway.mapreduce.loading.job_text import has_attribute, may_read_other_cells
+from gateway.mapreduce.loading.usage import named_by, wanted_of
 from gateway.mapreduce.model.directions import expects_radians, for_radians, is_direction, names_radians
 from gateway.mapreduce.model.getters import Export, may_read_payloads
 from gateway.mapreduce.model.grouping import Column, Field, Grouping
@@ -87,6 +87,7 @@ class UnitWatch:
         self._may_read_fields = isinstance(job.does, Export) or may_read_other_cells(source, job)
         self._grouping = grouping = job.operator if isinstance(job.operator, Grouping) else None
         self._names_values = "value" in self._wanted.attributes
+        self._mentions_value = has_attribute(source, "value") or "value" in named_by(job).attributes
         self._has_code = may_read_payloads(job.does)
         join = job.mapper
         if isinstance(join, NearestJoin) and not self._wanted.has_code:
@@ -232,6 +233,8 @@ class UnitWatch:
             self._add_value_units(layout, tables)
 
     def _may_read_values(self, layout: Layout) -> bool:
+        if self._wanted.has_code and self._wanted.rows:  # a row's value is only its first number
+            return self._mentions_value
         if self._names_values or (self._has_code and not self._wanted.columns):
             return True
         return layout.value is not None and layout.value.name in self._wanted.columns

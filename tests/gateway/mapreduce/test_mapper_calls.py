@@ -211,6 +211,14 @@ def test_a_column_that_is_read_on_request_is_not_reported_as_missing(tmp_path):
     assert (table_jobs.totals(outcome), outcome.diagnostics) == ([(2,)], ())
 
 
+@pytest.mark.parametrize(("read", "units"), [("fields['wind']", {}), ("value", {"row": ("°C",)})])
+def test_the_unit_of_a_rows_first_number_is_reported_only_if_it_is_read(tmp_path, read, units):
+    paths = written(tmp_path, "time,Temp (°C),wind\n2025-01-01T00:00Z,2,30\n")
+    job = f"Job(lambda r: [(0, r.{read})], lambda _, each: sum(each), records='rows')"
+    report = table_jobs.run(job, {}, paths).result.facts.units
+    assert (report.tables if report else {}) == units
+
+
 def test_compressed_text_gives_lines(tmp_path):
     (path := tmp_path / "song.txt.gz").write_bytes(gzip.compress(b"the wren sings\nand so do I\n"))
     assert sums([path], "0, len(record.text.split())") == {0: 7}
