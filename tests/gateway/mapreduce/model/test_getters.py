@@ -3,7 +3,7 @@
 import pytest
 
 from gateway.mapreduce import Mean, Observations
-from gateway.mapreduce.model.getters import user_functions
+from gateway.mapreduce.model.getters import has_code
 
 
 def site(record):
@@ -11,9 +11,9 @@ def site(record):
 
 
 @pytest.mark.parametrize(
-    ("key", "expected"), [(["device"], set()), (["device", "kind"], set()), (["device", site], {site})]
+    ("key", "expected"), [(["device"], False), (["device", "kind"], False), (["device", site], True)]
 )
 def test_only_the_users_keys_are_user_code(key, expected):
     light, rain = (Observations(kind).key(*key) for kind in ("light", "rain"))
     for job in (light.aggregate(mean=Mean()), light.join(rain)):
-        assert set(user_functions(job.does)) == expected
+        assert has_code(job.does) == expected
