@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Collection, Iterable, Iterator, Sequence
+from fnmatch import fnmatchcase
 from functools import lru_cache
 from pathlib import Path
 
@@ -155,7 +156,7 @@ def tables_question(name: str) -> BadFile:
 
 def _check_spelling(kind: str, wanted: Wanted) -> None:
     for name in wanted.mentions:
-        if name == kind or not key_of(name):
+        if not key_of(name) or fnmatchcase(kind, name) or name == kind:
             continue
         is_alias = bool(stored_kinds_called(name, [kind]))
         if is_alias or key_of(name) == key_of(kind):

@@ -145,6 +145,7 @@ def test_the_commands_of_a_question_about_the_header_work(reader):
 
 def test_one_option_says_that_a_table_has_no_times():
     Path("logs/a.csv").write_text("bird,eggs,hatch_date\ntit,9,2025-05-02\nwren,7,2025-05-04\ntit,10,\n")
+    Path("count.py").write_text(COUNT_JOB.format('records="rows"'))
     option = ["--columns", "t_event=none"]
     assert shlex.join(option) in read("built-in job").stderr
     for reader in ("built-in job", "job with functions", "source"):

@@ -13,7 +13,9 @@ from tests.gateway.mapreduce.scene import IMPORT
 SUM = {"how": "sum", "window": "100d", "kind": "rain"}
 
 MAPPER = JobSource(
-    "j", "j.py", f"{IMPORT}job = Job(lambda r: [(r.kind, r.value)], lambda _, all_: sum(all_))"
+    "j",
+    "j.py",
+    f"{IMPORT}job = Job(lambda r: [(r.kind, r.value)], lambda _, all_: sum(all_), records='readings')",
 )
 
 

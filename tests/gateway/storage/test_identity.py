@@ -51,7 +51,8 @@ def test_a_detector_with_leading_zeros_is_a_name_but_matches_its_released_import
     path = tmp_path / "visits.csv"
     rows = [f"{feeder},2022-03-13T04:00:00Z,visit,Wren,0.5\n" for feeder in ("002", "2")]
     path.write_text("feeder,Timestamp,kind,Species,Confidence\n" + "".join(rows))
-    job = birdhouse.Observations().map(lambda r: [(r.fields["feeder"], 1)], lambda _, ones: sum(ones))
+    visits = birdhouse.Observations(columns=["feeder"])
+    job = visits.map(lambda r: [(r.fields["feeder"], 1)], lambda _, ones: sum(ones))
     assert [row["key"] for row in birdhouse.query(job, path).rows] == ["002", "2"]
 
     row, released = (
