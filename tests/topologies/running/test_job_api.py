@@ -70,8 +70,9 @@ def test_a_job_object_mentions_the_same_columns_as_its_file(tmp_path):
     text = "Observations().where(lambda r: r.fields.get('ok') and r.kind)"
     text += ".key(k=lambda r: r.fields['A b'].lower()).aggregate(n=Count())"
     (tmp_path / "job.py").write_text(f"from birdhouse import Count, Observations\njob = {text}")
-    for job in (eval(text), tmp_path / "job.py"):
-        assert set(expected_input(source_of(job)).wanted.mentions) >= {"ok", "A b"}
+    in_script = eval(text, {"__name__": "__main__", "Count": Count, "Observations": Observations})
+    for job in (in_script, tmp_path / "job.py"):
+        assert set(expected_input(source_of(job)).wanted.mentions) == {"ok", "A b"}
 
 
 @pytest.mark.parametrize(
