@@ -32,14 +32,14 @@ from gateway.mapreduce.data.counters import Counters
 from gateway.mapreduce.data.errors import JobFailed
 from gateway.mapreduce.data.records import AnyRecord, Record
 from gateway.mapreduce.facts import Facts
-from gateway.mapreduce.inputs.declarations import with_checked_fields, with_checked_kinds
+from gateway.mapreduce.inputs.declarations import check_bad_row, with_checked_fields, with_checked_kinds
 from gateway.mapreduce.inputs.payload_units import Converter, unit_in_name
 from gateway.mapreduce.inputs.same_instant import distinct
 from gateway.mapreduce.inputs.splits import FOLLOWING, TABLES, FileSplit, Selection
 from gateway.mapreduce.inputs.stored.imported_columns import RowView, check_computed_kinds
 from gateway.mapreduce.inputs.stored.stored_view import StoredView
 from gateway.mapreduce.loading.job_text import has_attribute, may_read_other_cells
-from gateway.mapreduce.loading.usage import wanted_of
+from gateway.mapreduce.loading.usage import named_by, wanted_of
 from gateway.mapreduce.model.getters import Export
 from gateway.mapreduce.model.grouping import Grouping
 from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, Job, target_units
@@ -126,7 +126,8 @@ class FileInput(_Input):
     ) -> None:
         super().__init__(request, job, scratch)
         self._split = split
-        self._on_skipped = on_skipped
+        self._leave_out = on_skipped
+        self._undeclared = named_by(job).unread if self._wanted.has_code else ()
         self.size_bytes = sum(map(_file_bytes, split.files))
 
     @contextmanager
@@ -185,6 +186,10 @@ class FileInput(_Input):
         if file.layout.has_payloads:
             records = self.units.watched(map(self._convert, cast("Iterator[Record]", records)))
         return self._with_checked_kinds(records)
+
+    def _on_skipped(self, place: str, reason: str) -> None:
+        check_bad_row(place, reason, self._undeclared)
+        self._leave_out(place, reason)
 
     def _on_lines(self, count: int) -> None:
         self._lines += count

@@ -98,6 +98,14 @@ def check_skipped(fields: tuple[object, ...], mentions: tuple[str, ...]) -> None
             raise column_question(name, "and would skip records that have it")
 
 
+def check_bad_row(place: str, reason: str, undeclared: Collection[str]) -> None:
+    """Raise BadFile if a row is bad only for a job that reads one of these attributes of a record."""
+    for name in undeclared:
+        if reason.startswith(f"the {name} "):
+            choices = {_line("columns", name): "such rows are left out"}
+            raise _question(f"{place}: {reason}, and the job's text has `.{name}`", choices)
+
+
 def mentioned_columns(layout: Layout, wanted: Wanted) -> list[Field]:
     """The columns that the job may read without having declared them."""
     names = [name for name in wanted.mentions if name not in wanted.compared_kinds]

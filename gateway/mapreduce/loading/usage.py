@@ -90,7 +90,7 @@ def named_by(job: Job) -> Wanted:
         is_complete=True,
         # A column that is only a key labels each reading, and is never added up twice.
         has_open_records=not kinds and bool(aggregated) and "value" in attributes,
-        unread=tuple(role for role in ("sequence", "t_gen") if role not in attributes),
+        unread=tuple(role for role in ("sequence", "t_gen") if role not in attributes | {*job.columns}),
         devices=() if selection.device == "*" else (selection.device,),
         time=needs_dates or not is_timeless,
         needs_dates=needs_dates,

@@ -251,7 +251,7 @@ def _check_key(source: JobSource, grouping: Grouping, tables: Sequence[FileSplit
 
 def _about_asked_fields(source: JobSource, tables: Sequence[FileSplit]) -> Iterator[Diagnostic]:
     """Warn if the job's code reads a missing field. `record.fields.get("ok")` would silently be None."""
-    names = sorted({*load(source).columns, *optional_fields(source)})
+    names = sorted({*load(source).columns, *optional_fields(source)} - {"sequence", "t_gen"})
     sample = [record.fields for record in _sample(tables)] if names else []
     for name in names:
         if sample and not any(name in fields for fields in sample):

@@ -196,7 +196,7 @@ def readings(
                     t_gen = float(number_of(cells[t_gen_at], layout.decimal))
                 except ValueError:
                     if "t_gen" not in layout.unread:
-                        raise
+                        raise ValueError(f"the t_gen {cells[t_gen_at]!r:.40} is not a number") from None
             if kind_at >= 0 and not wide:
                 kind = checked_name(cells[kind_at])
             if parsers_vary:

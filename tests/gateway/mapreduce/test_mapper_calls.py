@@ -219,6 +219,17 @@ def test_the_unit_of_a_rows_first_number_is_reported_only_if_it_is_read(tmp_path
     assert (report.tables if report else {}) == units
 
 
+@pytest.mark.parametrize(("heading", "name"), [("seq", "sequence"), ("t_gen", "t_gen")])
+def test_only_a_declaration_leaves_out_a_row_with_an_unreadable_attribute(tmp_path, heading, name):
+    rows = [f"{1700000000 + n},a,rain,{'x' if n == 150 else 1700000000 + n},1\n" for n in range(200)]
+    paths = written(tmp_path, "".join([f"time,device,kind,{heading},value\n", *rows]))
+    dead_code = f"if False: record.{name}"
+    assert sums(paths, "0, record.value") == {0: 200}
+    (line,) = offered_lines(paths, "0, record.value", statement=dead_code)
+    for statement in ("pass", dead_code):
+        assert sums(paths, "0, record.value", line, statement) == {0: 199}
+
+
 def test_compressed_text_gives_lines(tmp_path):
     (path := tmp_path / "song.txt.gz").write_bytes(gzip.compress(b"the wren sings\nand so do I\n"))
     assert sums([path], "0, len(record.text.split())") == {0: 7}
