@@ -38,6 +38,7 @@ from topologies.planning.gateways import gateways_of
 from topologies.planning.sensing.replays import Replay
 from topologies.planning.sensing.sensors import sensors_of
 from topologies.planning.timing.crystals import Crystals, in_step_with_timer
+from topologies.planning.timing.degrades import slowed_hops
 from topologies.planning.timing.detours import detours_of
 from topologies.planning.timing.idle import IdleScale, idle_scale_of
 from topologies.planning.timing.sleep import sleep_configs
@@ -54,6 +55,8 @@ from topologies.spec.profiles import device_profile
 from topologies.spec.sun import sun_of
 from topologies.spec.tables.protocols import PROTOCOL
 from underlay.faults import TimedFault
+from underlay.faults.verb import Pair
+from underlay.links.spec import LinkSpec
 from underlay.network import Detour, Device
 from underlay.node import Node
 from underlay.paths.routes import Router
@@ -167,6 +170,11 @@ class Experiment(msgspec.Struct, frozen=True, dict=True):
         return detours_of(self.spec, self.topology, self.faults, self.sources, unending=self.unending)
 
     @cached_property
+    def slowed(self) -> dict[Pair, LinkSpec]:
+        """The hops whose timers must suit a `degrade`."""
+        return slowed_hops(self.spec, self.topology, self.faults, self.sources)
+
+    @cached_property
     def sources(self) -> dict[str, tuple[SensorConfig, ...]]:
         """The sensors of every device that has any."""
         if self.resumed_sources is not None:
@@ -214,7 +222,7 @@ class Experiment(msgspec.Struct, frozen=True, dict=True):
         # The route to the sink covers a broker on the hub, but one elsewhere may be slower to reach.
         servers = [broker for broker in self.brokers[:1] if broker != self.topology.hub]
         servers += sorted({end for name, route in self.work_routes.items() for end in route if end != name})
-        configs = sleep_configs(self.topology, self.sources, servers, self.detours)
+        configs = sleep_configs(self.topology, self.sources, servers, self.detours, self.slowed)
         return {device: crystals.sleep(device, config) for device, config in configs.items()}
 
     def placement(self, device: str, roles: Mapping[str, str], neighbours: tuple[str, ...]) -> Placement:

@@ -20,6 +20,7 @@ links.radio.profile = "wifi-good"
 link = [{{ between = ["hub", "sink"], profile = "gprs", rate_kbps = {rate_kbps}, loss_ratio = 0 }}]
 sensor = [{{ kind = "photograph", payload_bytes = 200_000, period_s = "2h" }}]
 """
+DEGRADE = 'fault = [{ kind = "degrade", between = ["hub", "sink"], at_s = 1, changes.rate_kbps = 2.4 }]\n'
 BACKUP = """
 duration_s = "90m"
 deadline_s = "10m"
@@ -50,16 +51,45 @@ def test_a_picture_on_a_slow_uplink_takes_its_transmission_time(architecture, tm
 
 @pytest.mark.parametrize(
     ("rate_kbps", "fault"),
-    [
-        (2.4, ""),
-        (999, 'fault = [{ kind = "degrade", between = ["hub", "sink"], at_s = 1, changes.rate_kbps = 2.4 }]'),
-    ],
+    [(2.4, ""), (999, DEGRADE)],
     ids=["slow", "degraded"],
 )
 def test_cameras_that_fill_a_slow_queue_do_not_reset_each_other(rate_kbps, fault, tmp_path):
     row = row_of(UPLINK.format(cameras=8, rate_kbps=rate_kbps) + fault, "cloud", tmp_path)
     assert row["scheduled_ratio"] == 1
     assert b"stream-reset" not in (tmp_path / "run" / "trace.jsonl").read_bytes()
+
+
+@pytest.mark.parametrize("architecture", ["star", "caching", "gossip"])
+def test_pictures_are_as_fast_on_a_degraded_uplink_as_on_a_slow_one(architecture, tmp_path):
+    rows = []
+    for name, rate_kbps, fault in (("slow", 2.4, ""), ("degraded", 1000, DEGRADE)):
+        (tmp_path / name).mkdir()
+        rows.append(
+            row_of(UPLINK.format(cameras=3, rate_kbps=rate_kbps) + fault, architecture, tmp_path / name)
+        )
+    slow, degraded = rows
+    assert degraded["scheduled_ratio"] == slow["scheduled_ratio"] == 1
+    assert degraded["latency_p50_s"] == pytest.approx(slow["latency_p50_s"], rel=0.1)
+
+
+@pytest.mark.parametrize(
+    ("fault", "is_planned"),
+    [
+        (DEGRADE, True),
+        (DEGRADE.replace("at_s = 1", 'at_s = 1, for_s = "3h"'), True),
+        (DEGRADE.replace("at_s = 1", 'when = { event = "generated", on = "cam1" }'), True),
+        (DEGRADE.replace("rate_kbps = 2.4", "delay_ms = 3000"), True),
+        (DEGRADE.replace("at_s = 1", 'at_s = 1, for_s = "1h"'), False),
+        (DEGRADE.replace("2.4", "0.1"), False),
+        (DEGRADE.replace("2.4", "2000"), False),
+        (DEGRADE.replace("rate_kbps = 2.4", "loss_ratio = 0.3"), False),
+    ],
+    ids=["to the end", "long", "triggered", "delay", "short", "too slow for the data", "faster", "loss"],
+)
+def test_timers_follow_a_degrade_that_outlasts_the_deadline(fault, is_planned):
+    spec = parse_spec(UPLINK.format(cameras=1, rate_kbps=1000) + fault)
+    assert bool(build_experiment(spec, "caching").slowed) == is_planned
 
 
 @pytest.mark.parametrize("architecture", ["star", "caching", "gossip", "cloud"])

@@ -198,7 +198,9 @@ class Legs:
     def _renewal_rounds_s(self, experiment: Experiment) -> dict[str, float]:
         topology = experiment.topology
         awake = [source for source in experiment.sources if source not in experiment.sleep]
-        by_source = paces(topology.network, awake, topology.sinks, detours=experiment.detours)
+        by_source = paces(
+            topology.network, awake, topology.sinks, detours=experiment.detours, slowed=experiment.slowed
+        )
         turns_s = {name: pace.turn_s for name, pace in by_source.items()}
         if len(self._subscribers) == len(topology.sinks):
             return turns_s
@@ -354,6 +356,8 @@ def _hops_of(experiment: Experiment, router: Router) -> dict[tuple[str, str], _H
             there_bytes = carried_bytes.get((medium.a, medium.b))
             size_bytes = there_bytes or carried_bytes.get((medium.b, medium.a)) or largest_bytes
             hop = _Hop(spec, medium.spec_from(b), size_bytes)
+        if (a, b) in experiment.slowed:
+            hop = hop._replace(there=experiment.slowed[a, b], back=experiment.slowed[b, a])
         wait_s = waits_s.get((a, medium.name), 0.0) + waits_s.get((b, medium.name), 0.0)
         hops[a, b] = hop._replace(wait_s=wait_s) if wait_s else hop
     return hops

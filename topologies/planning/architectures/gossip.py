@@ -45,6 +45,7 @@ from topologies.planning.timing.detours import BACKUP_RATIO, packet_s
 from topologies.planning.timing.pace import receive_waits_s
 from topologies.spec.architectures.gossip import GossipOptions
 from topologies.spec.graph import hops_from
+from underlay.faults.verb import Pair
 from underlay.links.link import LinkSpec
 from underlay.network import Channel, Link, Network
 from underlay.paths.hops import hops_of, narrowed
@@ -193,11 +194,28 @@ def copy_after_s(experiment: Experiment, options: GossipOptions) -> float | None
 def overlay_of(experiment: Experiment) -> Network:
     """The hops between awake devices: as channels where gossip broadcasts, and otherwise as links."""
     network = _without_sleepers(_without_peers_left_behind(experiment.topology))
+    if experiment.slowed:
+        network = _at_the_pace_of_degrades(network, experiment.slowed)
     if experiment.detours:
         network = _at_the_pace_of_detours(network, experiment)
     if network.channels:
         return _sparing_slow_media(network)
     return network
+
+
+def _at_the_pace_of_degrades(overlay: Network, slowed: Mapping[Pair, LinkSpec]) -> Network:
+    """Give each link its degraded specs. A channel gets its slowest pair's, because broadcasts reach all."""
+    links = tuple(
+        replace(link, forward=slowed[link.a, link.b], backward=slowed[link.b, link.a])
+        if (link.a, link.b) in slowed
+        else link
+        for link in overlay.links
+    )
+    channels = tuple(
+        replace(channel, spec=max((slowed.get(pair, channel.spec) for pair in channel.pairs), key=packet_s))
+        for channel in overlay.channels
+    )
+    return replace(overlay, links=links, channels=channels)
 
 
 def _at_the_pace_of_detours(overlay: Network, experiment: Experiment) -> Network:
@@ -315,7 +333,7 @@ def _uplinks(
     sink = experiment.topology.sink
     router = Router(network)
     leaves = network.leaves
-    hops = _hop_specs(network)
+    hops = _hop_specs(experiment)
     distance = hops_from(network.edges(), sink, leaves)
     uplinks = {}
     for device in experiment.sleep:
@@ -332,14 +350,15 @@ def _uplinks(
     return uplinks
 
 
-def _hop_specs(network: Network) -> dict[str, dict[str, LinkSpec]]:
+def _hop_specs(experiment: Experiment) -> dict[str, dict[str, LinkSpec]]:
     """The spec of each hop, by sender and receiver. Its delay includes the wait for the receiver."""
+    network = experiment.topology.network
     waits_s = receive_waits_s(network)
     hop_specs: dict[str, dict[str, LinkSpec]] = {device.name: {} for device in network.devices}
     for (a, b), (medium, spec) in hops_of(network).items():
-        planned = spec
+        planned = experiment.slowed.get((a, b), medium.spec if isinstance(medium, Channel) else spec)
         if isinstance(medium, Channel):
-            planned = replace(medium.spec, duty_cycle_ratio=medium.duty_cycle_ratio)
+            planned = replace(planned, duty_cycle_ratio=medium.duty_cycle_ratio)
         hop_specs[a][b] = replace(
             planned, delay_ms=planned.delay_ms + 1e3 * waits_s.get((b, medium.name), 0.0)
         )

@@ -98,7 +98,9 @@ class Clients:
         self._barriers = Barriers(network)
         self._largest_bytes = _largest_bytes(experiment)
         subscribers = set(filter(experiment.subscribes, clients))
-        self._paces = paces(network, clients, brokers, self._largest_bytes, subscribers, experiment.detours)
+        self._paces = paces(
+            network, clients, brokers, self._largest_bytes, subscribers, experiment.detours, experiment.slowed
+        )
         self._pauses_s = {device: pace.turn_s - pace.airtime_s for device, pace in self._paces.items()}
         """The silence after each frame: for a duty cycle, or for the receive windows of class A."""
         for (device, _), wait_s in class_a_waits_s(network).items():
@@ -179,7 +181,14 @@ class Clients:
             return {}
         clients = dict.fromkeys((*self._paces, *experiment.requests))
         network = experiment.topology.network
-        routes = paces(network, clients, self._brokers, self._largest_bytes, detours=experiment.detours)
+        routes = paces(
+            network,
+            clients,
+            self._brokers,
+            self._largest_bytes,
+            detours=experiment.detours,
+            slowed=experiment.slowed,
+        )
         sessions = {}
         for device in experiment.requests:
             patience_s = self._patience_s(routes[device], only_listens=options.viewers_stay_subscribed)

@@ -16,6 +16,7 @@ from itertools import product
 from typing import NamedTuple
 
 from underlay.access.transceiver import fitted_radios, wait_max_s
+from underlay.faults.verb import Pair
 from underlay.links.link import LinkSpec
 from underlay.network import TTL, Channel, Detour, Link, Network
 from underlay.paths.hops import as_planned, class_a_waits_s, hops_of
@@ -62,12 +63,13 @@ def paces(
     largest_bytes: Mapping[str, int] | None = None,
     subscribers: Collection[str] = (),
     detours: Collection[Detour] = (),
+    slowed: Mapping[Pair, LinkSpec] = {},
 ) -> dict[str, Pace]:
     """Each client's pace with the slowest server, on the slowest of its routes. It is zero without a route.
 
     The server passes the observations of `largest_bytes` on to the `subscribers`.
     """
-    hops = dict(_hops(network))
+    hops = dict(_hops(network, slowed))
     contended = {channel.name for channel in network.channels if channel.access}
     by_client = dict.fromkeys(clients, Pace())
     passed_on_bytes = sum(max(0, size - PACKET_BYTES) for size in (largest_bytes or {}).values())
@@ -155,7 +157,7 @@ def _towards_client(route: list[_Hop]) -> list[_Hop]:
     return route[1::2]
 
 
-def _hops(network: Network) -> Iterator[tuple[tuple[str, str], _Hop]]:
+def _hops(network: Network, slowed: Mapping[Pair, LinkSpec]) -> Iterator[tuple[tuple[str, str], _Hop]]:
     """The times of each directed hop."""
     waits_s = receive_waits_s(network)
     paging_s: dict[tuple[str, str], float] = {}
@@ -167,6 +169,7 @@ def _hops(network: Network) -> Iterator[tuple[tuple[str, str], _Hop]]:
         channel.name: dict(channel.access.spreading) for channel in network.channels if channel.access
     }
     for (sender, target), (medium, spec) in hops_of(network).items():
+        spec = slowed.get((sender, target), spec)
         if isinstance(medium, Channel):
             factors = spreading.get(medium.name, {})
             hop_spreading = factors.get(sender) or factors.get(target)

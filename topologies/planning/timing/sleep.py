@@ -15,6 +15,7 @@ from topologies.planning.airtime import HEADER_BYTES, observation_bytes
 from topologies.planning.sensing.timers import batch_period_s
 from topologies.planning.timing.pace import PACKET_BYTES, Pace, paces
 from underlay.errors import unknown
+from underlay.faults.verb import Pair
 from underlay.links.link import LinkSpec
 from underlay.network import Detour, Device
 from underlay.paths.hops import hops_of
@@ -37,26 +38,27 @@ def sleep_configs(
     sources: Mapping[str, Sequence[SensorConfig]],
     servers: Sequence[str] = (),
     detours: Sequence[Detour] = (),
+    slowed: Mapping[Pair, LinkSpec] = {},
 ) -> dict[str, SleepConfig]:
     """The settings of each sleeping device, with a `linger_s` of one round trip. Raises InputError.
 
-    They allow for the routes to the sinks and to any further `servers`, also on the `detours`.
+    They allow for the routes to the sinks and to any further `servers`, also on `detours` and `slowed` hops.
     """
     sleepers = {device.name: device for device in topology.network.devices if device.sleep}
     if not sleepers:
         return {}
     kinds = sorted({sensor.kind for sensors in sources.values() for sensor in sensors})
-    pace = paces(topology.network, sleepers, (*topology.sinks, *servers), detours=detours)
-    usual = paces(topology.network, sleepers, (*topology.sinks, *servers)) if detours else pace
+    pace = paces(topology.network, sleepers, (*topology.sinks, *servers), detours=detours, slowed=slowed)
+    usual = paces(topology.network, sleepers, (*topology.sinks, *servers)) if detours or slowed else pace
     media = defaultdict[str, list[LinkSpec]](list)
-    hops = hops_of(topology.network)
+    specs = {pair: slowed.get(pair, hop.spec) for pair, hop in hops_of(topology.network).items()}
     routers = routers_of(topology.network, detours)
-    for (sender, _), hop in hops.items():
-        media[sender].append(hop.spec)
+    for (sender, _), spec in specs.items():
+        media[sender].append(spec)
     configs: dict[str, SleepConfig] = {}
     for name, device in sleepers.items():
         routes = (router.pairs(name, topology.sink) for router in routers)
-        after_first_hop = [hops[pair].spec for route in routes for pair in route[1:]]
+        after_first_hop = [specs[pair] for route in routes for pair in route[1:]]
         config = _config(device, sources.get(name, ()), pace[name], media[name], after_first_hop)
         # Every wake-up pays for lingering, so a backup link must not lengthen it.
         configs[name] = replace(config, linger_s=usual[name].round_trip_s)
