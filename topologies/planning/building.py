@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
+from edge.queues.device_queue import READING_BYTES_MAX
 from edge.sensors.datasets import photographs
 from edge.sensors.sensor import SensorConfig
 from topologies.faults.timeline import timeline
@@ -140,6 +141,7 @@ def _validate(experiment: Experiment) -> None:
     cells_of(experiment.spec, experiment.topology)  # Likewise for roaming.
     _check_sleepers(experiment)  # This also rejects a broker that has no device.
     _check_queues(experiment)
+    _check_urgent(experiment)
     check_sensor_faults(experiment.spec, experiment.topology, experiment.sources)
     for device in experiment.requests:
         if device in experiment.topology.storage:
@@ -159,6 +161,23 @@ def _check_queues(experiment: Experiment) -> None:
                     key="device.queue_bytes",
                     hint=f"use at least {size_bytes}",
                 )
+
+
+def _check_urgent(experiment: Experiment) -> None:
+    """Raise InputError for an urgent kind that cannot overtake. Topics and queues know only the kind."""
+    for n, settings in enumerate(experiment.spec.sensor):
+        if settings.kind not in experiment.urgent_kinds:
+            continue
+        key = f"sensor[{n}].urgent"
+        if not settings.urgent:
+            problem = f"{settings.kind} is urgent in another [[sensor]], but not here"
+            raise InputError(problem, key=key, hint="set urgent = true in both, or use two kinds")
+        sensors = chain.from_iterable(experiment.sources.values())
+        sizes = (_largest_payload_bytes(sensor) for sensor in sensors if sensor.kind == settings.kind)
+        if (size_bytes := max(sizes, default=0)) > READING_BYTES_MAX:
+            problem = f"{settings.kind} has up to {size_bytes:,} bytes, which is too large to overtake"
+            hint = f"remove the key, or add an urgent kind of at most {READING_BYTES_MAX:,} bytes"
+            raise InputError(problem, key=key, hint=hint)
 
 
 def _largest_payload_bytes(sensor: SensorConfig) -> int:

@@ -198,6 +198,15 @@ class Experiment(msgspec.Struct, frozen=True, dict=True):
             sources = {device: tuple(map(in_step_with_timer, sensors)) for device, sensors in sources.items()}
         return sources
 
+    @cached_property
+    def urgent_kinds(self) -> frozenset[str]:
+        """The kinds that overtake pictures."""
+        kinds: set[str] = set()
+        for n, sensor in enumerate(self.spec.sensor):
+            if sensor.urgent:
+                kinds.update([sensor.kind] if sensor.kind else self.replays[n].series)
+        return frozenset(kinds)
+
     @property
     def shares_frames(self) -> bool:
         """Whether the values that a device takes at one moment travel in one frame."""

@@ -300,6 +300,8 @@ class SensorSettings(Table, frozen=True, kw_only=True):
     """Replaces the data with this many random bytes, which jobs and routes cannot read as a value."""
     trigger: Literal["timer", "motion"] = "timer"
     """With `motion`, observations come at random times (a Poisson process), on average every `period_s`."""
+    urgent: bool = False
+    """Whether this kind overtakes pictures, and outlasts them in a full queue. For up to 1,400 bytes."""
     daylight_only: bool = False
     """Whether to skip the observations between sunset and sunrise. `sun` gives the place and the date."""
     unit: Annotated[str, msgspec.Meta(max_length=32)] | None = None
