@@ -229,11 +229,12 @@ class Delivery(Section, title="Delivery"):
     )
     latency_p50_s = Figure("delivery.p50_s", LATENCY, "less", "latency p50")
     """The median latency. An undelivered pair counts as infinite."""
-    latency_p50_s_of_ = Figure(
-        "by_kind.*.p50_s", LATENCY, "less", "latency p50 of {kind} data", when="finished", column=False
-    )
     latency_p99_s = Figure("delivery.p99_s", LATENCY, "less", "latency p99")
     """The 99th percentile of that latency."""
+    latency_p50_s_of_ = Figure("by_kind.*.p50_s", LATENCY, "less", "latency p50 of {kind} data")
+    """`latency_p50_s` of one kind of data."""
+    latency_p99_s_of_ = Figure("by_kind.*.p99_s", LATENCY, "less", "latency p99 of {kind} data")
+    """`latency_p99_s` of one kind of data."""
     storage_delivery_ratio = Figure(
         "storage.ratio", RATIO, "more", "on-time rate to the sink", when="run.to_all"
     )

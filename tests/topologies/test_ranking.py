@@ -66,7 +66,7 @@ def test_lost_data_is_reported_while_the_rate_is_undecided():
         "loses", (0.8, 0.85, 0.85), lost_on_the_way=150
     )
     assert answer(rows)[0] == (
-        "No clear winner between loses and keeps: 80 % to 83 % on time, "
+        "No clear winner between loses and keeps: 83 % on time in loses, 80 % in keeps, "
         "but keeps had data loss 0 % against 15 % for loses."
     )
 

@@ -171,6 +171,10 @@ class Criterion(NamedTuple):
     """The kind of data, if the number covers only one."""
     column: str = ""
     """The column of `summary.csv`, if the number is simply read from one."""
+    kinds: tuple[Criterion, ...] = ()
+    """If there are any, each contender is measured by the one in which its mean is worst."""
+    pooled: Criterion | None = None
+    """With `kinds`: the same number for all kinds of data together."""
 
     @property
     def key(self) -> str:
@@ -220,8 +224,15 @@ class Contender(NamedTuple):
     def without_invalid(self) -> Contender:
         return Contender(self.name, [run for run in self.runs if not run.invalid])
 
+    def worst_of(self, figure: Criterion) -> Criterion:
+        """The one of `figure.kinds` with the worst mean. Without kinds, `figure` itself."""
+        means = {kind: mean for kind in figure.kinds if (mean := self.mean(kind)) is not None}
+        worst = min if figure.more_is_better else max
+        return worst(means, key=means.__getitem__, default=figure)
+
     def having(self, figure: Criterion) -> list[tuple[RunRow, float]]:
         """The runs that have the figure, with its value."""
+        figure = self.worst_of(figure)
         values = [(run, figure.value(run.row)) for run in self.runs]
         return [(run, value) for run, value in values if value is not None]
 
@@ -359,21 +370,48 @@ def can_rank_traffic(contenders: Sequence[Contender]) -> bool:
     return not any(run.facts.too_short_for_traffic for contender in contenders for run in contender.runs)
 
 
+def kinds_of(contenders: Sequence[Contender], pooled: Criterion) -> list[Criterion]:
+    """A figure's criterion for each kind of data, by name. Empty if the figure has no columns by kind."""
+    column = figures.COLUMNS.get(f"{pooled.column}_of_")
+    if column is None:
+        return []
+    keys = {key for run in runs_of(contenders) for key in run.row}
+    names = sorted(key.removeprefix(column.name) for key in keys if key.startswith(column.name))
+    noun = "delivery" if pooled.share else pooled.noun
+    return [compared(column, f"{kind} {noun}", kind)._replace(floor=pooled.floor) for kind in names]
+
+
 def differing_kinds(contenders: Sequence[Contender], overall: Criterion) -> dict[str, Criterion]:
     """A criterion for each kind of data, the largest `departure` first. Empty if all kinds did equally."""
-    column = {
-        SCHEDULED: figures.Delivery.scheduled_ratio_of_,
-        SURVIVORS: figures.Kill.survivors_delivery_ratio_of_,
-    }.get(overall, figures.Delivery.delivery_ratio_of_)
-    rows = [run.row for contender in contenders for run in contender.runs]
-    keys = {key for row in rows for key in row}
-    names = sorted(key.removeprefix(column.name) for key in keys if key.startswith(column.name))
-    kinds = {kind: compared(column, noun=f"{kind} delivery", kind=kind) for kind in names}
-    rates_by_contender = [_known_means(contender, kinds.values()) for contender in contenders]
-    if not any(overall.differs(rates) for rates in rates_by_contender):
+    kinds = kinds_of(contenders, overall)
+    if not any(overall.differs(_known_means(contender, kinds)) for contender in contenders):
         return {}
-    order = sorted(kinds, key=lambda kind: departure(contenders, kinds[kind], overall), reverse=True)
-    return {kind: kinds[kind] for kind in order}
+    kinds.sort(key=lambda kind: departure(contenders, kind, overall), reverse=True)
+    return {kind.kind: kind for kind in kinds}
+
+
+def worst_kind(contenders: Sequence[Contender], pooled: Criterion) -> Criterion:
+    """Measure each contender by its worst kind of data. Returns `pooled` if all kinds did equally.
+
+    A pooled figure is that of the most numerous kind: 92 % may be on time, but only 6 % of the pictures.
+    A kind that failed entirely in every contender cannot rank them, so it is left out.
+    """
+    failed = 0.0 if pooled.share else inf
+    differing = differing_kinds(contenders, pooled).values()
+    kinds = tuple(kind for kind in differing if any(rank.mean != failed for rank in ranked(contenders, kind)))
+    if not kinds:
+        return pooled
+
+    def value(row: Row) -> float | None:
+        values = [known for kind in kinds if (known := kind.value(row)) is not None]
+        return (min if pooled.more_is_better else max)(values, default=None)
+
+    noun = "worst kind's " + kinds[0].noun.removeprefix(f"{kinds[0].kind} ")
+    worst = kinds[0]._replace(noun=noun, value=value, kind="", column="", kinds=kinds, pooled=pooled)
+    for kind in kinds:
+        if all(contender.mean(kind) == contender.mean(worst) for contender in contenders):
+            return worst._replace(noun=kind.noun, kind=kind.kind, column=kind.column)
+    return worst
 
 
 def _known_means(contender: Contender, criteria: Iterable[Criterion]) -> list[float]:

@@ -13,7 +13,7 @@ from collections.abc import Mapping, Sequence
 from itertools import takewhile
 from typing import NamedTuple
 
-from topologies.ranking.contenders import Contender, Criterion, Rank, ranked
+from topologies.ranking.contenders import Contender, Criterion, Rank, ranked, worst_kind
 from topologies.ranking.ties import may_be_chance, may_hide_a_difference, tied
 
 
@@ -100,6 +100,21 @@ def ranking(contenders: Sequence[Contender], criteria: Sequence[Criterion]) -> R
     return _eliminate(allowed, criteria)
 
 
+def worst_kind_first(contenders: Sequence[Contender], rate: Criterion) -> list[Criterion]:
+    """The criteria that rank by an on-time rate: that of each contender's worst kind, and then `rate`.
+
+    The worst kind is left out if all tie in it, or if `rate` alone has the same result.
+    """
+
+    def outcome(standing: Standing) -> list[set[str]]:
+        return [{rank.name for rank in group} for group in (standing.best, standing.undecided)]
+
+    worst = best_at(contenders, worst_kind(contenders, rate))
+    if not worst.rival or outcome(worst) == outcome(best_at(contenders, rate)):
+        return [rate]
+    return [worst.criterion, rate]
+
+
 def best_at(contenders: Sequence[Contender], criterion: Criterion) -> Standing:
     """Apply one criterion to the contenders that have it."""
     ranks = ranked(contenders, criterion)
@@ -112,6 +127,13 @@ def best_at(contenders: Sequence[Contender], criterion: Criterion) -> Standing:
             group = undecided if may_hide_a_difference(ranks[0], rank, criterion) else best
         else:
             group = undecided if may_be_chance(ranks[0], rank, criterion) else beaten
+        if group is undecided and criterion.pooled and criterion.share:
+            # A rare kind is noisy. The pooled rate settles the doubt, unless it contradicts the worst kind.
+            losers = best_at([ranks[0].contender, rank.contender], criterion.pooled).lost_on
+            if losers and rank in alike:
+                group = best
+            elif rank.name in losers:
+                group = beaten
         group.append(rank)
     return Standing(criterion, best, undecided, beaten, lost_on={rank.name: criterion for rank in beaten})
 
@@ -142,7 +164,10 @@ def _is_measured(contenders: Sequence[Contender], criterion: Criterion) -> bool:
 
     The runs that lack a figure may be the worst. A seed that did not run, as after an interrupt, is no gap.
     """
-    having = [{run.seed for run, _ in contender.having(criterion)} for contender in contenders]
+    having = [
+        {run.seed for run in contender.runs if criterion.value(run.row) is not None}
+        for contender in contenders
+    ]
     measured_seeds = set().union(*having)
     for contender, seeds in zip(contenders, having, strict=True):
         if not seeds or any(run.seed in measured_seeds - seeds for run in contender.runs):

@@ -63,12 +63,16 @@ def within_noise(a: Rank, b: Rank, figure: Criterion) -> bool:
     variance = 0.0
     for contender, share in (a, b):
         run = contender.runs[0]
-        scheduled = run.facts.scheduled_by_kind.get(figure.kind) or run.row.get("scheduled")
+        of_kind = run.facts.scheduled_by_kind.get(contender.worst_of(figure).kind)
+        scheduled = of_kind or run.row.get("scheduled")
         if figure.column == ONGOING.column:
             scheduled = run.row.get("ongoing_scheduled") or scheduled
         if counts_requests:
             scheduled = run.row.get("viewer_requests")
-        if scheduled and share < 1:
+        if of_kind and share in (0, 1):
+            # One picture of one proves little, but its binomial variance is 0. Use Laplace's estimate.
+            variance += (of_kind + 1) / (of_kind + 2) ** 2 / of_kind
+        elif scheduled and share < 1:
             variance += share * (1 - share) / scheduled
     if gap <= BURST_NOISE_MAX and not counts_requests:
         variance *= MISSES_PER_BURST

@@ -21,6 +21,7 @@ from topologies.reporting.answer.harms import BROKEN_PROMISES
 from topologies.reporting.key_figures import entries
 from topologies.reporting.shown_runs import other_causes
 from topologies.studies.questions.findings import moves
+from topologies.studies.tuning.judging import improvement
 
 NAMES = ("alpha", "bravo", "charlie")
 
@@ -173,24 +174,62 @@ def test_a_few_bursts_of_misses_do_not_decide_a_single_run(scheduled, missed, le
     assert len(winner(rows).leaders) == leaders
 
 
+def with_kinds(name, motion, photograph, photographs=100, **changes):
+    """A run of 1,000 observations, with these on-time rates."""
+    counts = {"motion": 1000 - photographs, "photograph": photographs}
+    pooled = (motion * counts["motion"] + photograph * photographs) / 1000
+    row = run(
+        name, pooled, scheduled_ratio_of_motion=motion, scheduled_ratio_of_photograph=photograph, **changes
+    )
+    return row._replace(facts=Facts(scheduled_by_kind=counts))
+
+
 @pytest.mark.parametrize(
-    ("photographs", "bravo_rate", "leaders", "is_named"),
+    ("photographs", "alpha", "bravo", "leaders"),
     [
-        pytest.param(2, 0.999, 2, False, id="two photographs show nothing"),
-        pytest.param(60, 0.999, 1, True, id="many photographs break a tie"),
-        pytest.param(60, 0.97, 2, True, id="they are only reported while the overall rate is undecided"),
+        pytest.param(1, (1, 1), (1, 0), ["alpha", "bravo"], id="one photograph shows nothing"),
+        pytest.param(2, (1, 1), (1, 0.5), ["alpha", "bravo"], id="two photographs show nothing"),
+        pytest.param(60, (1, 1), (1, 0.5), ["alpha"], id="many decide while the pooled rate is undecided"),
+        pytest.param(80, (0.87, 0.85), (1, 0.06), ["alpha"], id="they outweigh the pooled rate"),
+        pytest.param(4, (1, 0.75), (0.6, 0.5), ["alpha"], id="their noise does not hide a clear lead"),
+        pytest.param(4, (0.7, 0.75), (1, 0.5), ["alpha", "bravo"], id="a doubt against the pooled rate"),
+        pytest.param(500, (0.8, 1), (1, 0.3), ["alpha"], id="each has another worst kind"),
+        pytest.param(50, (1, 0), (0.7, 0), ["alpha"], id="a kind that all fail cannot rank"),
     ],
 )
-def test_a_rare_kind_in_a_single_run(photographs, bravo_rate, leaders, is_named):
-    facts = Facts(scheduled_by_kind={"photograph": photographs})
+def test_the_worst_kind_ranks_a_single_run(photographs, alpha, bravo, leaders):
+    rows = [with_kinds("alpha", *alpha, photographs), with_kinds("bravo", *bravo, photographs)]
+    assert [rank.name for rank in winner(rows).leaders] == leaders
+
+
+def test_the_answer_names_the_kind_that_decides():
+    rows = repeated(with_kinds("star", 0.9, 0.8), with_kinds("gossip", 1, 0.1))
+    assert answer(rows)[0] == (
+        "Star wins on its worst kind: 89 % on time (photograph 80 %). "
+        "Gossip reached 91.0 % (photograph 10 %)."
+    )
+
+
+def test_the_latency_of_the_slowest_kind_breaks_a_tie():
     rows = [
-        run(name, share, scheduled_ratio_of_motion=1.0, scheduled_ratio_of_photograph=own)._replace(
-            facts=facts
+        run(
+            name,
+            1.0,
+            latency_p50_s=fast_s,
+            latency_p50_s_of_motion=fast_s,
+            latency_p50_s_of_photograph=slow_s,
         )
-        for name, share, own in (("alpha", 1.0, 1.0), ("bravo", bravo_rate, 0.5))
+        for name, fast_s, slow_s in (("star", 0.52, 2.5), ("caching", 0.011, 5.1))
     ]
-    assert len(winner(rows).leaders) == leaders
-    assert ("photograph delivery 100 % against 50 % for bravo" in answer(rows)[0]) == is_named
+    assert answer(repeated(*rows))[0] == (
+        "Star wins: 100 % on time, with photograph median latency 2.5 s against 5.1 s for caching."
+    )
+
+
+def test_tuning_does_not_trade_the_worst_kind_for_the_pooled_rate():
+    even, lopsided = repeated(with_kinds("star", 0.85, 0.8)), repeated(with_kinds("star", 1, 0.1))
+    assert improvement(even, lopsided) is None
+    assert improvement(lopsided, even).noun == "photograph delivery"
 
 
 def test_the_tail_latency_of_one_seed_names_no_winner():
@@ -377,7 +416,8 @@ HEADLINES = {
         [run("star", 1.0, storage_reason="the sink was down")],
     ),
     "Gossip and star tie: 100 % on time.": (["gossip", "star"], [run("star", 1.0), run("gossip", 1.0)]),
-    "Gossip and star tie: 80 % to 82 % on time, but gossip had 80 % less traffic than star.": (
+    "Gossip and star tie: 82 % on time in star, 80 % in gossip, "
+    "but gossip had 80 % less traffic than star.": (
         ["star", "gossip"],
         [run("star", 0.82), run("gossip", 0.8, **CHEAP)],
     ),
@@ -454,8 +494,9 @@ def test_headlines_have_about_twenty_words():
             for name, own in results
             for n, figures in enumerate(own)
         ]
-        # A kind of data that fails, and a loser's rate, are named however long the headline is.
+        # A weak kind of data, and each contender's rate, are named however long the headline is.
         headline = re.sub(r"Only \d[^A-Z]*|\w+ reached .*", "", answer(rows)[0])
+        headline = re.sub(r" \((photograph|motion)[^)]*\)|, [\d.]+ % in \w+", "", headline)
         lengths.append(len(headline.replace(" %", "%").split()))
     assert max(lengths) <= 31
     assert sum(lengths) / len(lengths) <= 24
@@ -579,6 +620,6 @@ def test_distant_shares_of_fresh_answers_are_no_tie():
     assert "a 75 %, b 64 %, c 54 %" in answer(rows)[1]
 
 
-def test_several_leaders_are_quoted_with_their_range():
+def test_several_leaders_are_quoted_with_their_own_figures():
     rows = [run(name, 1, latency_p50_s=delay_s) for name, delay_s in (("a", 11), ("b", 14), ("c", 40))]
-    assert "median latency 11 s to 14 s against 40 s for c" in answer(rows)[0]
+    assert "median latency 11 s and 14 s against 40 s for c" in answer(rows)[0]

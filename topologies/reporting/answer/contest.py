@@ -10,7 +10,7 @@ from math import inf, isinf
 
 from topologies.ranking import contenders as by
 from topologies.ranking.contenders import Contender, Criterion, ranked
-from topologies.ranking.elimination import Standing, best_at, ranking
+from topologies.ranking.elimination import Standing, best_at, ranking, worst_kind_first
 from topologies.reporting.answer import clients, viewers
 
 DEADLINE_TIE = 0.01
@@ -20,8 +20,9 @@ DEADLINE_TIE = 0.01
 def contest(field: Sequence[Contender], rate: Criterion) -> Standing:
     """Rank by `rate` and then by the tie-breakers. Returns the last step that told contenders apart.
 
-    If a late fault dilutes `rate`, the ongoing rate comes before it. The viewers' share of fresh answers
-    comes first if the contenders differ more in it, and otherwise next.
+    The rate of each contender's worst kind of data comes before `rate`. So does the ongoing rate if a late
+    fault dilutes `rate`. Of those two, the one in which the contenders differ more is first. The viewers'
+    share of fresh answers comes first if they differ still more in it, and otherwise next.
 
     One seed cannot show that two rates are equal, so costs then name no winner. See `cheapest`.
     """
@@ -51,7 +52,7 @@ def is_tie(won: Standing) -> bool:
     if not is_single_run([rank.contender for rank in won.leaders]):
         return False
     gap = round(abs(won.leaders[0].mean - won.leaders[-1].mean), 9)
-    return not won.criterion.share or gap <= won.criterion.noise
+    return not won.criterion.share or gap <= min(won.criterion.noise, by.SHARE_NOISE)
 
 
 def cheapest(tie: Standing, rate: Criterion) -> Standing | None:
@@ -77,11 +78,11 @@ def differing_costs(field: Sequence[Contender]) -> list[Criterion]:
     """The costs in which the means do not tie, the largest factor first."""
     costs = [cost for cost in _costs(field) if _spread(field, cost)]
     # The 99th percentile rests on the fewest observations, so it comes last.
-    return sorted(costs, key=lambda cost: (cost.noun == by.TAIL_LATENCY.noun, -_spread(field, cost)))
+    return sorted(costs, key=lambda cost: (cost.noun.endswith(by.TAIL_LATENCY.noun), -_spread(field, cost)))
 
 
 def main_costs(field: Sequence[Contender]) -> list[Criterion]:
-    costs = [_against_deadline(by.LATENCY, field), by.ENERGY]
+    costs = [by.worst_kind(field, _against_deadline(by.LATENCY, field)), by.ENERGY]
     if by.can_rank_traffic(field):
         costs.insert(0, by.BYTES)
     return costs
@@ -115,8 +116,11 @@ def _against_deadline(latency: Criterion, field: Sequence[Contender]) -> Criteri
 
 
 def _shares(field: Sequence[Contender], rate: Criterion) -> list[Criterion]:
-    by_ongoing = by.is_diluted(field, rate) and _spread(field, by.ONGOING) > 0
-    shares = [by.ONGOING, rate] if by_ongoing else [rate]
+    *shares, _ = worst_kind_first(field, rate)
+    if by.is_diluted(field, rate) and _spread(field, by.ONGOING):
+        shares.insert(0, by.ONGOING)
+    shares.sort(key=lambda share: -_spread(field, share))
+    shares.append(rate)
     if _spread(field, viewers.FRESH) > _spread(field, shares[0]):
         shares.insert(0, viewers.FRESH)
     else:
@@ -128,7 +132,7 @@ def _tie_breakers(field: Sequence[Contender], rate: Criterion) -> Iterator[Crite
     if rate is clients.SUCCESS:
         yield from (clients.AVAILABILITY, clients.THROUGHPUT, clients.MEAN_LATENCY)
         return
-    yield from (by.DATA_LOST, *by.differing_kinds(field, rate).values(), by.HANDOVER)
+    yield from (by.DATA_LOST, by.HANDOVER)
     # The age comes first, so that a fast but old answer does not win.
     yield from (_against_deadline(viewers.AGE, field), _against_deadline(viewers.WAIT, field))
     if batteries_matter(field):
@@ -139,7 +143,8 @@ def _tie_breakers(field: Sequence[Contender], rate: Criterion) -> Iterator[Crite
 
 
 def _costs(field: Sequence[Contender]) -> list[Criterion]:
-    costs = [*main_costs(field), _against_deadline(by.TAIL_LATENCY, field), viewers.SOURCE_LOAD]
+    tail_latency = by.worst_kind(field, _against_deadline(by.TAIL_LATENCY, field))
+    costs = [*main_costs(field), tail_latency, viewers.SOURCE_LOAD]
     if _storage_may_differ(field):
         costs.append(_against_deadline(by.STORAGE_LATENCY, field))
     return costs

@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from topologies.ranking import contenders as by
 from topologies.ranking.contenders import Contender, Criterion, Rank, RunRow, ranked
-from topologies.ranking.elimination import Standing, best_at
+from topologies.ranking.elimination import Standing, best_at, worst_kind_first
 from topologies.reporting.answer import clients
 from topologies.reporting.answer.contest import cheapest, contest
 from topologies.reporting.answer.phrases import naming_in_words
@@ -90,6 +90,12 @@ class Headline(NamedTuple):
         """The ongoing rate if a late fault dilutes `rate`, and otherwise `rate`."""
         return by.ONGOING if by.is_diluted(self.field, self.rate) else self.rate
 
+    @property
+    def worst_kind(self) -> Criterion | None:
+        """The on-time rate of the worst kind of data, if it changed who leads."""
+        used = [self.winner.criterion, *self.winner.lost_on.values()] if self.winner else []
+        return next((criterion for criterion in used if criterion.pooled is self.rate), None)
+
 
 def winner(rows: Sequence[RunRow]) -> Standing | None:
     """None if all contenders failed, or nothing valid was measured."""
@@ -119,7 +125,7 @@ def decide(rows: Sequence[RunRow], *, in_words: bool = False) -> Headline:
     gap = None
     if best is None:
         availabilities = [harm.value for harm in OUTAGES if harm in harmed]
-        gap = _gap(field, [*availabilities, rate, by.DATA_LOST])
+        gap = _gap(field, [*availabilities, *worst_kind_first(field, rate), by.DATA_LOST])
     by_setting = {}
     keys = by.swept_keys(runs)
     if keys and len({run.name for run in runs}) > 1:
@@ -149,6 +155,8 @@ def deciding_criteria(headline: Headline) -> list[Criterion]:
     criteria = [_EVIDENCE[harm] for harm in headline.harmed if harm in _EVIDENCE]
     if by.is_diluted(headline.field, headline.rate):
         criteria.append(by.ONGOING)
+    if headline.worst_kind:
+        criteria.append(headline.worst_kind)
     if headline.gap:
         criteria.append(headline.gap.criterion)
     winners = list(headline.by_setting.values()) or [headline.winner]

@@ -21,6 +21,7 @@ from topologies.ranking.contenders import (
     Rank,
     RunRow,
     ranked,
+    runs_of,
     swept_keys,
 )
 from topologies.ranking.elimination import Standing
@@ -74,12 +75,56 @@ def means(field: Sequence[Contender], figure: Criterion) -> str:
     return span([rank.mean for rank in ranked(field, figure)], figure)
 
 
+def mean_with_kind(rank: Rank, figure: Criterion) -> str:
+    """Format a mean. If the contenders have different worst kinds, name this one's: `6 % (photograph)`."""
+    amount = figure.format(rank.mean)
+    if figure.kinds and not figure.kind:
+        return f"{amount} ({rank.contender.worst_of(figure).kind})"
+    return amount
+
+
 def mean_of_each(field: Sequence[Contender], figure: Criterion) -> list[str]:
     """The distinct means and who has them, the best first: `100 % in star and gossip`, `80 % in caching`."""
     names: dict[str, list[str]] = {}
     for rank in ranked(field, figure):
-        names.setdefault(figure.format(rank.mean), []).append(rank.name)
+        names.setdefault(mean_with_kind(rank, figure), []).append(rank.name)
     return [f"{amount} in {listed(its_names, len(its_names))}" for amount, its_names in names.items()]
+
+
+def worst_kind_note(contender: Contender, worst: Criterion | None) -> str:
+    """The rate of the contender's worst kind, such as ` (photograph 6 %)`. Empty if it is the pooled one."""
+    if worst is None or worst.pooled is None:
+        return ""
+    amount = means([contender], worst)
+    if amount == means([contender], worst.pooled):
+        return ""
+    return f" ({contender.worst_of(worst).kind} {amount})"
+
+
+def names_by_rates(
+    field: Sequence[Contender], rate: Criterion, worst: Criterion | None
+) -> dict[tuple[str, str], list[str]]:
+    """Who has each distinct rate and `worst_kind_note`, the best first."""
+    names: dict[tuple[str, str], list[str]] = {}
+    for contender, _ in ranked(field, worst or rate):
+        rates = (means([contender], rate), worst_kind_note(contender, worst))
+        names.setdefault(rates, []).append(contender.name)
+    return names
+
+
+def rates_of(field: Sequence[Contender], rate: Criterion, unit: str, worst: Criterion | None = None) -> str:
+    """The rate that all have, or else that of each: `100 % on time in star, 98 % in gossip`.
+
+    Many settings of a sweep get a range, because a sentence names only a few.
+    """
+    names = names_by_rates(field, rate, worst)
+    if len(names) > 1 and len(field) > 3 and swept_keys(runs_of(field)):
+        return f"{means(field, rate)} {unit}"
+    parts: list[str] = []
+    for (amount, note), its_names in names.items():
+        where = f" in {listed(its_names, len(its_names))}" if len(names) > 1 else ""
+        parts.append(f"{amount}{where}{note}" if parts else f"{amount} {unit}{where}{note}")
+    return ", ".join(parts)
 
 
 def sentence(clause: str) -> str:

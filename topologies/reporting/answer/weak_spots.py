@@ -21,7 +21,14 @@ from topologies.reporting.answer.decision import (
     LARGE_GAP,
     Headline,
 )
-from topologies.reporting.answer.phrases import because, in_contenders, means, naming_in_words
+from topologies.reporting.answer.phrases import (
+    because,
+    in_contenders,
+    mean_of_each,
+    means,
+    naming_in_words,
+    rates_of,
+)
 from underlay.wording import listed
 
 
@@ -31,7 +38,8 @@ def weak_spots(headline: Headline, rows: Sequence[RunRow]) -> Iterator[str]:
     best = leaders[0].contender
     floor = (best.mean(headline.rate) or 0.0) - LARGE_GAP
     yield from _lost_sources(best, headline)
-    yield from _weak_kind(best, floor, headline)
+    if not headline.worst_kind or by.swept_keys(rows):  # otherwise the result names it
+        yield from _weak_kind(best, floor, headline)
     yield from _worse_with_fewer_victims(best, floor, headline, rows)
     yield from _storage_trouble(best, headline)
     yield from _unfinished_changes(headline)
@@ -110,7 +118,10 @@ def kinds_failing_in_some(headline: Headline) -> Iterator[str]:
     for kind, figure in by.differing_kinds(headline.field, headline.rate).items():
         failing = [rank.contender for rank in ranked(headline.field, figure) if _is_hidden(rank, headline)]
         if failing and kind != _kind_failing_in_all(headline):
-            yield _little_on_time(failing, figure) + in_contenders(failing, headline.field)
+            if len(failing) <= 3 and len(mean_of_each(failing, figure)) > 1:
+                yield "only " + rates_of(failing, figure, f"of the {kind} data was on time")
+            else:
+                yield _little_on_time(failing, figure) + in_contenders(failing, headline.field)
 
 
 def _is_hidden(kind_rank: Rank, headline: Headline) -> bool:

@@ -28,7 +28,7 @@ def _confidence(question: QuestionSettings, choices: Sequence[Contender]) -> Ite
     elif question.yes_if:
         yield f"One counterexample gives a no. A yes means only that {seeds} runs found none."
     else:
-        steps = ranking(choices, deciding(question, ranking_only=True)).steps
+        steps = ranking(choices, deciding(question, choices, ranking_only=True)).steps
         # Describe the steps that had a rival, and the last step even if it was a tie.
         for step in steps:
             if step.rival or step is steps[-1]:

@@ -22,7 +22,7 @@ from topologies.ranking.contenders import (
     compared,
     ranked,
 )
-from topologies.ranking.elimination import Ranking, ranking
+from topologies.ranking.elimination import Ranking, ranking, worst_kind_first
 from topologies.ranking.ties import may_be_chance
 from topologies.reporting.answer.main_reasons import main_limit
 from topologies.spec.tables.expectations import parse_expectations
@@ -109,15 +109,22 @@ def deciding_names(question: QuestionSettings) -> list[str]:
     return [*question.figures, *(name for conditions in question.yes_if.values() for name in conditions)]
 
 
-def deciding(question: QuestionSettings, *, ranking_only: bool = False) -> list[Criterion]:
+def deciding(
+    question: QuestionSettings, choices: Sequence[Contender] = (), *, ranking_only: bool = False
+) -> list[Criterion]:
     """The figures on which the answer is based.
 
+    An on-time rate follows that of the worst kind of data, if that changes the ranking of `choices`.
     `ranking_only` keeps only those in `question.figures` for which higher or lower is better.
     """
     names = deciding_names(question)
     if ranking_only:
         names = [name for name in question.figures if _can_rank(name)]
-    return [figure for name, figure in criteria(question).items() if name in names]
+    ordered: list[Criterion] = []
+    for name, figure in criteria(question).items():
+        if name in names:
+            ordered += worst_kind_first(choices, figure) if figure.share else [figure]
+    return ordered
 
 
 def _can_rank(name: str) -> bool:
@@ -127,7 +134,7 @@ def _can_rank(name: str) -> bool:
 
 def rankings(question: QuestionSettings, cases: Mapping[str, Sequence[Contender]]) -> dict[str, Ranking]:
     return {
-        case: ranking(choices, deciding(question.in_case(case), ranking_only=True))
+        case: ranking(choices, deciding(question.in_case(case), choices, ranking_only=True))
         for case, choices in cases.items()
     }
 

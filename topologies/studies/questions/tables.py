@@ -13,6 +13,7 @@ from topologies.ranking.elimination import Standing
 from topologies.spec.tables.question import QuestionSettings
 from topologies.studies.questions.findings import (
     criteria,
+    deciding,
     deciding_names,
     moves,
     rankings,
@@ -61,6 +62,10 @@ def _deciding_figures(question: QuestionSettings, cases: Cases) -> dict[str, dic
     by_column: dict[str, dict[str, Criterion]] = {}
     for case in cases:
         asked = question.in_case(case)
+        if not asked.yes_if:
+            for figure in deciding(asked, cases[case]):
+                if figure.kinds:
+                    by_column.setdefault(figure.key, {})[case] = figure
         for column, figure in criteria(asked).items():
             if column in deciding_names(asked):
                 by_column.setdefault(column, {})[case] = figure
@@ -81,7 +86,7 @@ def _cells(
             leaders += [rank.name for rank in step.leaders]
     cells = []
     for choice in choices:
-        mean = reported_mean(choice, column)
+        mean = choice.mean(figure) if figure.kinds else reported_mean(choice, column)
         text = "-" if mean is None else figure.format(mean)
         mark = "*" if choice.name in leaders else " "
         cells.append(f"{text} {mark}")

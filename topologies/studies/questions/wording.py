@@ -133,7 +133,7 @@ class _Choice:
         self.question = question
         self.cases = cases
         self.base = cases[AS_WRITTEN]
-        self.figures = findings.deciding(question)
+        self.figures = findings.deciding(question, self.base)
         self.rankings = findings.rankings(question, cases)
 
     def answer(self) -> str:
@@ -182,7 +182,7 @@ class _Choice:
         """
         ranking = self.rankings[case]
         remaining = self.cases[case]
-        figures = findings.deciding(self.question.in_case(case), ranking_only=True)
+        figures = findings.deciding(self.question.in_case(case), remaining, ranking_only=True)
         tried = figures[: len(ranking.steps)]
         if ranking.unmeasured:
             tried.append(ranking.unmeasured)

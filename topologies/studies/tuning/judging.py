@@ -10,6 +10,7 @@ from collections.abc import Sequence
 
 from topologies.formats import percent
 from topologies.ranking.contenders import Contender, Criterion, RunRow, delivery_figure, ranked
+from topologies.ranking.elimination import best_at
 from topologies.ranking.ties import within_noise
 from topologies.reporting.answer.contest import differing_costs, differing_criteria
 from topologies.reporting.answer.decision import FAILING_RATE, OUTAGES, Harm, decide
@@ -25,6 +26,8 @@ def improvement(before: Sequence[RunRow], after: Sequence[RunRow]) -> Criterion 
     new = Contender("after", after)
     field = [old, new]
     criteria = differing_criteria(field, delivery_figure(before))
+    # A worst kind with few observations must not outweigh the other rates by chance.
+    criteria.sort(key=lambda criterion: _is_noisy_kind(field, criterion))
     for cost in differing_costs(field):
         best, other = ranked(field, cost)
         if not within_noise(best, other, cost):
@@ -35,6 +38,10 @@ def improvement(before: Sequence[RunRow], after: Sequence[RunRow]) -> Criterion 
     if ranked(field, deciding)[0].contender is new and _wins_more_seeds(new, old, deciding):
         return deciding
     return None
+
+
+def _is_noisy_kind(field: Sequence[Contender], criterion: Criterion) -> bool:
+    return bool(criterion.kinds and best_at(field, criterion).undecided)
 
 
 def _standing(runs: Sequence[RunRow]) -> tuple[bool, bool]:
@@ -65,7 +72,9 @@ def _cured_harm(before: Sequence[RunRow], after: Sequence[RunRow]) -> Criterion 
 
 def _wins_more_seeds(new: Contender, old: Contender, criterion: Criterion) -> bool:
     lead = 0
-    for (_, ours), (_, theirs) in zip(new.having(criterion), old.having(criterion), strict=True):
+    old_values = {(run.seed, run.k): value for run, value in old.having(criterion)}
+    for run, ours in new.having(criterion):
+        theirs = old_values.get((run.seed, run.k), ours)
         if criterion.differs([ours, theirs]):
             is_better = (ours > theirs) == criterion.more_is_better
             lead += 1 if is_better else -1

@@ -12,7 +12,7 @@ from topologies.reporting.answer.contest import cheapest
 from topologies.reporting.answer.decision import Headline, decide, deciding_criteria
 from topologies.reporting.answer.finishing import hidden_misses
 from topologies.reporting.answer.harms import harms_and_exclusions
-from topologies.reporting.answer.phrases import means, noun_of, rate_unit, sentence
+from topologies.reporting.answer.phrases import means, names_by_rates, noun_of, rate_unit, sentence
 from topologies.reporting.answer.result import advantage
 from topologies.reporting.answer.weak_spots import empty_battery, failing_kind, ongoing_rate
 from topologies.reporting.shown_runs import ShownRun
@@ -52,7 +52,7 @@ def side_by_side(
     tuned = decide([run.row for run in after])
     names = list(dict.fromkeys(run.name for run in before))
     criteria = [tuned.rate, viewers.FRESH, *deciding_criteria(default), *deciding_criteria(tuned)]
-    criteria += [*reasons, by.LATENCY, by.BYTES]
+    criteria += [*reasons, by.worst_kind([*default.field, *tuned.field], by.LATENCY), by.BYTES]
     has_batteries = any(run.row.facts.battery_life_s for run in before)
     criteria.append(by.BATTERY_LIFE if has_batteries else by.ENERGY)
     figures: Figures = {}
@@ -67,16 +67,15 @@ def side_by_side(
 
 
 def _rates(result: Headline) -> Iterator[str]:
-    """The rate of those that tie for the best mean, and then that of each other contender."""
-    leaders = [rank.contender for rank in tied(result.ranks, result.rate)]
-    others = result.ranks[len(leaders) :]
-    who = listed([leader.name for leader in leaders], len(leaders))
+    """Each distinct rate and who has it, the best first. If the worst kind decides, its rate follows."""
+    ((amount, note), leaders), *others = names_by_rates(result.field, result.rate, result.worst_kind).items()
+    who = listed(leaders, len(leaders))
     if not others:
         who = _EVERYBODY.get(len(leaders), who)
     verb = "delivers" if len(leaders) == 1 else "deliver"
-    yield f"{who} {verb} {means(leaders, result.rate)} {rate_unit(result.rate)}"
-    for rank in others:
-        yield f"{rank.name} {result.rate.format(rank.mean)}"
+    yield f"{who} {verb} {amount} {rate_unit(result.rate)}{note}"
+    for (amount, note), its_names in others:
+        yield f"{listed(its_names, len(its_names))} {amount}{note}"
 
 
 def _viewers(result: Headline) -> str:
@@ -95,11 +94,11 @@ def _difference(result: Headline) -> str:
     won = result.winner
     if won is None:
         return ""
-    if won.criterion in (result.rate, viewers.FRESH) and not won.significant:
+    if won.criterion in (result.rate, result.worst_kind, viewers.FRESH) and not won.significant:
         return "more --seeds are needed to name a winner"
     if _viewers(result):  # that clause has named the difference
         return ""
-    is_decided = won.beaten and won.criterion is not result.rate
+    is_decided = won.beaten and won.criterion not in (result.rate, result.worst_kind)
     lead = won if is_decided else cheapest(won, result.rate)
     if lead is None:
         return ""
