@@ -20,7 +20,7 @@ A call is *idle* if it changes nothing, as a read does. A *configuration* is a s
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from itertools import dropwhile
 from math import inf
@@ -28,16 +28,12 @@ from typing import Any, NamedTuple, Protocol
 
 import msgspec
 
-from kv.checking.history import Call, by_key, describe
-from kv.checking.register import Register
-from kv.checking.slot_model import SlotModel, needs_slot_model
+from kv.checking.history import Call, describe
 from kv.operations import OK, Command, Outcome
-from kv.slots import slot_of
 
 State = Any
 """Hashable, compared by value."""
 
-CONFIGURATIONS_MAX = 3_000_000
 LOOK_AHEAD = 8
 """Number of upcoming reads checked for a value that is already overwritten."""
 START = -1
@@ -112,19 +108,15 @@ class Undecided(Exception):
     """The time of the latest return that the search failed to explain."""
 
 
-def find_violation(
-    calls: Iterable[Call], model: Model | None = None, configurations_max: int = CONFIGURATIONS_MAX
-) -> Violation | None:
-    """Return the violation of the first non-linearizable key, or None. The calls may be in any order.
+def find_violation(calls: Sequence[Call], model: Model, configurations_max: int) -> Violation | None:
+    """Return the violation in one key's history, or None. The calls may be in any order.
 
-    `model` defaults to a `Register` for each key, or a `SlotModel` for a slot whose commands need it. Raises
-    `Undecided` after `configurations_max` configurations of one of them.
+    Raises `Undecided` after `configurations_max` configurations.
     """
-    for part, part_model in _independent_parts(list(calls), model):
-        violation = _Search(part[0].key, part, part_model).run(configurations_max)
-        if violation is not None:
-            return _without_idle_calls(violation, part, part_model, configurations_max)
-    return None
+    violation = _Search(calls[0].key, calls, model).run(configurations_max)
+    if violation is None:
+        return None
+    return _without_idle_calls(violation, calls, model, configurations_max)
 
 
 def violated_by_s(
@@ -146,20 +138,6 @@ def violated_by_s(
             if until_s is not None:
                 return until_s
     return search.violated_by_s(configurations_max, repeats=False)
-
-
-def _independent_parts(calls: list[Call], model: Model | None) -> Iterator[tuple[list[Call], Model]]:
-    """Split a history by key, but keep a slot together if one of its commands needs `SlotModel`."""
-    calls_by_slot: dict[int, list[Call]] = {}
-    if model is None:
-        calls_by_slot = {slot_of(call.key): [] for call in calls if needs_slot_model(call.command)}
-    for key, part in by_key(calls).items():
-        if slot_of(key) in calls_by_slot:
-            calls_by_slot[slot_of(key)] += part
-        else:
-            yield part, model or Register.of(part)
-    for part in calls_by_slot.values():
-        yield part, SlotModel()
 
 
 _NOTHING: Any = object()

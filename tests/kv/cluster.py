@@ -18,7 +18,6 @@ from typing import Literal
 import msgspec
 
 from kv.checking.history import Call
-from kv.checking.linearizability import find_violation
 from kv.client import Client, Directory, Reply, RetryPolicy, Sharded, Static
 from kv.machine import KeyValueMachine
 from kv.machine.keyspace import HISTORY
@@ -31,6 +30,7 @@ from kv.sharding.config import Configuration, join
 from kv.sharding.machine import ShardMachine
 from kv.sharding.server import ControllerServer, ShardServer
 from kv.slots import slot_of
+from tests.kv.checking.redis_histories import find_violation
 from tests.kv.integrity.comparing import CountingReplica
 from tests.kv.solo import Solo
 from tests.kv.transacting import PAIR, Step, as_recorded, transact
@@ -58,7 +58,7 @@ from underlay.simulation import Rule, World, every_pair, plan_of
 Faults = tuple[AnyFault, ...]
 Kind = Literal["solo", "primary-backup", "paxos", "sharded"]
 Draw = Callable[[Random, bytes], Command]
-"""A command, given an atom (`kv.checking.register`) that no other command has."""
+"""A command, given an atom (`tests.kv.checking.redis_register`) that no other command has."""
 
 WIRE = LinkSpec(rate_kbps=100_000.0, delay_ms=1.0)
 DRIFT_RATIO = 0.01

@@ -6,8 +6,8 @@ from collections.abc import Callable
 from random import Random
 
 from kv.checking.history import Call
-from kv.checking.register import Register
 from kv.operations import Command
+from tests.kv.checking.redis_register import RedisRegister
 
 Draw = Callable[[Random, int], Command]
 """A command, given a number that no other command of the history is given."""
@@ -49,7 +49,7 @@ def linearizable(
     Of `lost_ratio` of the calls the answer is lost: half of them take effect, some of these much later, and
     the client goes on under another name, as one does that has given up.
     """
-    model = Register()
+    model = RedisRegister()
     starts = [(rng.random(), f"c{client}") for client in range(clients)]
     planned: list[tuple[float, str, Command, float, float | None]] = []
     for number in range(calls):

@@ -10,10 +10,10 @@ from typing import Any
 
 import pytest
 
-from kv.checking.linearizability import find_violation
 from kv.machine import KeyValueMachine
 from kv.operations import Operation
 from kv.primary_backup.primary import Primary
+from tests.kv.checking.redis_histories import find_violation
 from tests.kv.cluster import Cluster, Kind
 
 SEEDS = 40

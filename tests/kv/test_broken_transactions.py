@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from kv.checking.linearizability import find_violation
 from kv.machine.draft import Draft
+from tests.kv.checking.redis_histories import find_violation
 from tests.kv.cluster import BEGIN_S, Cluster
 
 COMMIT = Draft.commit

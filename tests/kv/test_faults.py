@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from kv.checking.history import Call
-from kv.checking.linearizability import find_violation
+from tests.kv.checking.redis_histories import find_violation
 from tests.kv.cluster import BEGIN_S, CALM_S, Cluster, FaultWindow, Mover, churn, fault_exposure, mixed
 from tests.kv.integrity import comparing
 from underlay.faults import Crash, LoseDisk, Pause

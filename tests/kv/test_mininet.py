@@ -15,12 +15,12 @@ import msgspec
 import pytest
 
 from kv.checking.history import Call
-from kv.checking.linearizability import find_violation
 from kv.client import Client, Reply, RetryPolicy
 from kv.messages import CLIENT_MESSAGES
 from kv.operations import OK, Command, Outcome
 from kv.slots import slot_of
 from kv.tiers import Kind, Tier, tier
+from tests.kv.checking.redis_histories import find_violation
 from tests.kv.cluster import HOT_KEYS, Draw, Mover, mixed, reads
 from underlay.emulation.run.fabric import Emulation
 from underlay.faults import AnyFault, Crash, Heal, LoseDisk, Partition, Pause, Restart, Resume, TimedFault

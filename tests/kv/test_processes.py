@@ -11,11 +11,11 @@ import msgspec
 import pytest
 
 from kv.checking.history import Call
-from kv.checking.linearizability import find_violation
 from kv.client.retry_policy import RetryPolicy
 from kv.client.tcp_client import Store
 from kv.operations import Command
 from kv.tiers import Kind, tier
+from tests.kv.checking.redis_histories import find_violation
 from tests.kv.cluster import HOT_KEYS, mixed
 from tests.kv.loopback import HOSTS, Running
 from tests.waiting import until_async

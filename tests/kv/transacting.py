@@ -6,9 +6,9 @@ from collections.abc import Generator
 from random import Random
 from typing import NamedTuple
 
-from kv.checking.slot_model import EXPECT
 from kv.operations import Command, Outcome
 from kv.transactions import Transaction
+from tests.kv.checking.slot_model import EXPECT
 
 PAIR = (b"{t}x", b"{t}y")
 

@@ -11,9 +11,10 @@ from hypothesis import assume, given
 from hypothesis import strategies as st
 
 from kv.checking.history import Call
-from kv.checking.linearizability import Undecided, find_violation
-from kv.checking.register import Register
+from kv.checking.linearizability import Undecided
 from kv.operations import OK, Command, Outcome
+from tests.kv.checking.redis_histories import find_violation
+from tests.kv.checking.redis_register import RedisRegister
 from tests.kv.histories import Draw, appends, counts, linearizable, mixed
 
 
@@ -202,13 +203,13 @@ def explained_by_some_order(history: list[Call]) -> bool:
 
 
 def explains(order: list[Call]) -> bool:
-    state = Register.initial
+    state = RedisRegister.initial
     begun_s = -1.0
     for one in order:
         begun_s = max(begun_s, one.invoked_s)
         if one.returned_s is not None and one.returned_s < begun_s:
             return False
-        state, outcome = Register().step(state, one.command)
+        state, outcome = RedisRegister().step(state, one.command)
         if one.outcome is not None and one.outcome != outcome:
             return False
     return True
@@ -232,7 +233,7 @@ def test_an_unanswered_write_can_enable_another_unanswered_write() -> None:
 @given(st.randoms(use_true_random=False), st.sampled_from([0.0, 0.3, 0.7]), st.booleans())
 def test_it_agrees_with_trying_every_order(rng: Random, lost_ratio: float, atoms: bool) -> None:
     """The object sometimes answers from an earlier state or forgets a write. Some histories stay valid."""
-    model = Register()
+    model = RedisRegister()
     states: list[bytes | None] = [None]
     history = []
     for number in range(rng.randint(1, 6)):

@@ -3,9 +3,9 @@
 from math import inf
 
 from kv.checking.history import Call
-from kv.checking.linearizability import find_violation
 from kv.checking.unique_writes import Access, find_conflict
 from kv.operations import OK, Outcome
+from tests.kv.checking.redis_histories import find_violation
 from underlay.network import seeded
 
 

@@ -5,10 +5,10 @@ from random import Random
 
 import pytest
 
-from kv.checking.linearizability import find_violation
 from kv.messages import Submit
 from kv.operations import OK, Operation
 from kv.tiers import tier
+from tests.kv.checking.redis_histories import find_violation
 from tests.kv.cluster import CALM_S, END_S, Cluster
 from tests.kv.maintenance.group import Group
 from tests.kv.simulated_tier import HOSTS, ask, leader, running, status

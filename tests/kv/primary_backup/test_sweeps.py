@@ -9,11 +9,11 @@ from random import Random
 import pytest
 
 from kv.checking.history import Call
-from kv.checking.linearizability import find_violation
 from kv.client import RetryPolicy, Static
 from kv.primary_backup import Settings, view_change, views
 from kv.primary_backup.lease import Lease
 from kv.primary_backup.messages import PEER_MESSAGES, VIEW_MESSAGES
+from tests.kv.checking.redis_histories import find_violation
 from tests.kv.cluster import (
     CALM_S,
     DRIFT_RATIO,

@@ -8,7 +8,6 @@ from msgspec.structs import replace
 
 from kv import primary_backup
 from kv.checking.history import Call
-from kv.checking.linearizability import find_violation
 from kv.machine import KeyValueMachine
 from kv.messages import Answered, Submit
 from kv.operations import Operation
@@ -19,6 +18,7 @@ from kv.sharding.machine import ShardMachine
 from kv.sharding.moves import Timings
 from kv.sharding.server import ControllerServer, ShardServer
 from kv.slots import slot_of
+from tests.kv.checking.redis_histories import find_violation
 from tests.kv.sharding.clerk import Clerk
 from tests.kv.sharding.service import appends
 from tests.kv.small import SmallMachine

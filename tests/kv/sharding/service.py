@@ -7,7 +7,6 @@ from collections.abc import Mapping, Sequence
 from random import Random
 
 from kv.checking.history import Call
-from kv.checking.linearizability import find_violation
 from kv.machine import KeyValueMachine
 from kv.operations import Command
 from kv.paxos import paxos
@@ -17,6 +16,7 @@ from kv.sharding.machine import ShardMachine, SlotState
 from kv.sharding.moves import Timings
 from kv.sharding.server import ControllerServer, ShardServer
 from kv.slots import slot_of
+from tests.kv.checking.redis_histories import find_violation
 from tests.kv.integrity.comparing import CountingReplica
 from tests.kv.sharding.clerk import Clerk, Go, Script
 from tests.kv.solo import Solo

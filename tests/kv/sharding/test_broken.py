@@ -5,12 +5,12 @@ from random import Random
 
 import pytest
 
-from kv.checking.linearizability import find_violation
 from kv.machine import KeyValueMachine
 from kv.sharding import machine as machines
 from kv.sharding.machine import SlotState
 from kv.sharding.moves import Timings
 from kv.slots import SLOTS, slot_of
+from tests.kv.checking.redis_histories import find_violation
 from tests.kv.sharding.service import Service, appends, keys_in
 from underlay.simulation import Rule
 

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from kv.checking.history import Call, by_key, describe
 from kv.checking.linearizability import Undecided, Violation, find_violation
+from kv.checking.register import Register
 from kv.operations import OK, Outcome
 from topologies.metrics.checks.blame import Blame
 from topologies.metrics.checks.stored_data import NOT_READ_BACK
@@ -35,7 +36,7 @@ def not_linearizable(trace: TraceData, blame: Blame) -> Check:
             undecided += 1
             continue
         try:
-            violation = find_violation(calls, configurations_max=CONFIGURATIONS_MAX)
+            violation = find_violation(calls, Register(), CONFIGURATIONS_MAX)
         except Undecided:
             undecided += 1
             continue

@@ -22,7 +22,6 @@ import pytest
 from msgspec.structs import replace
 
 from kv.checking.history import Call
-from kv.checking.linearizability import find_violation
 from kv.operations import Outcome
 from tests.docs.manual import blocks
 from tests.gateway.service.machines.clients import Clients
@@ -30,6 +29,7 @@ from tests.gateway.service.machines.faults import FAULTS
 from tests.gateway.service.machines.network import Machine
 from tests.gateway.service.machines.refusals import check_all_ports, check_refused
 from tests.gateway.service.machines.workload import KEYS, KIND, Workload
+from tests.kv.checking.redis_histories import find_violation
 from tests.underlay.security.authorities import issued
 from tests.waiting import until
 from underlay.kernel.namespace import processes_in

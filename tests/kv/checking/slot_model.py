@@ -1,6 +1,6 @@
 """The sequential specification of several keys, with transactions and conditional writes.
 
-Like `kv.checking.register`, it shares no code with the machine. A transaction under WATCH is recorded with
+Like `redis_register`, it shares no code with the machine. A transaction under WATCH is recorded with
 the reads that its client made after the WATCH: if it commits, they must still hold. One that was aborted is
 left out, so any effect of it is a violation.
 """
@@ -10,9 +10,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from kv.checking.history import Call
-from kv.checking.register import Register
 from kv.operations import OK, Command, Outcome
 from kv.transactions import Transaction, joined
+from tests.kv.checking.redis_register import RedisRegister
 
 State = tuple[tuple[bytes, bytes], ...]
 """The existing keys with their values, sorted."""
@@ -20,11 +20,11 @@ State = tuple[tuple[bytes, bytes], ...]
 EXPECT = b"EXPECT"
 """`EXPECT key [value]` in a transaction records a read made after WATCH. It has no reply."""
 
-_REGISTER = Register()
+_REGISTER = RedisRegister()
 
 
 def needs_slot_model(command: Command) -> bool:
-    """Whether the command is one that `Register` cannot model."""
+    """Whether the command is one that `RedisRegister` cannot model."""
     if command[0] == b"SET":
         return b"IFEQ" in command[3:] or b"IFNE" in command[3:]
     return command[0] in (b"BH.EXEC", b"MGET", b"MSET", b"RENAME", b"DELEX", b"DELIFEQ")
