@@ -102,7 +102,7 @@ def _with_names(plan: Plan, experiment: Experiment) -> Plan:
         mqtt=dict.fromkeys(devices_running(plan, MQTT), MQTT_PORT),
         coap=dict.fromkeys(devices_running(plan, COAP), COAP_PORT),
         # Upstream gateways cannot replace a sink's gateway, so they are not listed for the service.
-        http={sink: (HTTP_PORT, 1) for sink in topology.sinks if sink in experiment.gateways},
+        http={sink: HTTP_PORT for sink in topology.sinks if sink in experiment.gateways},
     )
     kinds = {device: [sensor.kind for sensor in sensors] for device, sensors in experiment.sources.items()}
     dns_plans = names_plan(

@@ -25,7 +25,6 @@ SERVICES_MAX = 64
 TEXTS_MAX = 16
 TEXT_BYTES_MAX = 255
 """RFC 1035, 3.3: a character-string."""
-_NUMBER_MAX = 0xFFFF
 _LABEL = re.compile(r"[A-Za-z0-9_](?:[A-Za-z0-9_-]{0,61}[A-Za-z0-9_])?")
 
 
@@ -35,8 +34,6 @@ class Service(msgspec.Struct, frozen=True, array_like=True):
     name: str
     """Relative to the zone, such as `_mqtt._tcp`. Several devices may announce the same service."""
     port: int
-    weight: int = 1
-    priority: int = 0
 
 
 class Announce(Message, frozen=True, array_like=True, tag=1):
@@ -45,10 +42,6 @@ class Announce(Message, frozen=True, array_like=True, tag=1):
     name: str
     """Relative to the zone, such as `cam3`. One device holds a name at a time."""
     lease_s: float
-    generation: int = 0
-    """The highest generation wins a contested name; on a tie, the current holder keeps it. A replacement
-    device has its predecessor's generation plus one.
-    """
     aliases: tuple[str, ...] = ()
     """Additional names that devices may share, such as `gateway`."""
     services: tuple[Service, ...] = ()
@@ -102,10 +95,7 @@ def check(announced: Announce) -> None:
     for name in (announced.name, *announced.aliases, *(service.name for service in announced.services)):
         labels_of(name)
     for service in announced.services:
-        has_valid_port = 1 <= service.port <= _NUMBER_MAX
-        has_valid_weight = 0 <= service.weight <= _NUMBER_MAX
-        has_valid_priority = 0 <= service.priority <= _NUMBER_MAX
-        if not (has_valid_port and has_valid_weight and has_valid_priority):
-            raise ValueError(f"{service.name}: ports are 1 to 65535, weights and priorities 0 to 65535")
+        if not 1 <= service.port <= 0xFFFF:
+            raise ValueError(f"{service.name}: ports are 1 to 65535")
     if any(len(text.encode("utf-8", "surrogatepass")) > TEXT_BYTES_MAX for text in announced.texts):
         raise ValueError(f"a TXT string exceeds {TEXT_BYTES_MAX} bytes")

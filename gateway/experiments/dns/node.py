@@ -14,7 +14,7 @@ import msgspec
 from gateway.experiments.dns.events import AnnouncementRefused, NameFound, NameLost
 from gateway.experiments.dns.messages import NAMES, Announce, Answered, Asked
 from gateway.experiments.dns.registry import Registry
-from gateway.experiments.dns.zone import Zone, ZoneSettings
+from gateway.experiments.dns.zone import Zone
 from underlay.messages import Message, Protocol
 from underlay.node import Address, Context, Node, Timer, address, device_of
 
@@ -31,7 +31,6 @@ class Settings(msgspec.Struct, frozen=True):
     """The time between a device's announcements, with 10 % jitter."""
     leases: float = 3.0
     """The lease length in intervals. A longer lease tolerates more lost announcements."""
-    zone: ZoneSettings = ZoneSettings()
 
     @property
     def lease_s(self) -> float:
@@ -48,7 +47,7 @@ class NameServer(Node):
         self._addresses = addresses
         self._settings = settings
         self._registry = Registry()
-        self._zone = Zone(self._registry, addresses, servers, settings.zone)
+        self._zone = Zone(self._registry, addresses, servers)
         self._settled = False
 
     def on_start(self, ctx: Context) -> None:

@@ -12,10 +12,10 @@ import msgspec
 
 from gateway.experiments.dns.messages import ANNOUNCER, NAMES, Announce, Service, check
 from gateway.experiments.dns.node import Announcer, NameServer, Settings
-from gateway.experiments.dns.server import Listener, dns_port
+from gateway.experiments.dns.server import PORT, dns_port
 from kv.redis.binding import PORT as REDIS_PORT
 from kv.tiers import Tier
-from underlay.errors import InputError, unknown
+from underlay.errors import InputError
 from underlay.node import device_of
 from underlay.plan import DevicePlan, NodePlan
 
@@ -36,8 +36,7 @@ class Served(msgspec.Struct, frozen=True):
 
     mqtt: Mapping[str, int] = {}
     coap: Mapping[str, int] = {}
-    http: Mapping[str, tuple[int, int]] = {}
-    """Gateways, as `{device: (port, weight)}`. Clients choose in proportion to the weight (RFC 2782)."""
+    http: Mapping[str, int] = {}
 
 
 def names_plan(
@@ -48,8 +47,6 @@ def names_plan(
     kinds: Mapping[str, Sequence[str]] | None = None,
     served: Served | None = None,
     storage: Tier | None = None,
-    replaces: Mapping[str, str] | None = None,
-    listeners: Mapping[str, Sequence[Listener]] | None = None,
     settings: Settings | None = None,
 ) -> dict[str, DevicePlan]:
     """Return device plans with an announcer on every device and a name server on each of `servers`.
@@ -61,28 +58,16 @@ def names_plan(
         kinds: sensor kinds, for TXT records such as `kind=image`.
         served: brokers, CoAP servers and gateways.
         storage: its hosts are announced as `_redis._tcp.kv`, and per group as `_redis._tcp.g1.kv`.
-        replaces: `{replacement: replaced}`. The replacement takes over the name.
-        listeners: where each server listens; by default, port 53 of its device. Only listeners on the
-            device's own address are announced, because an SRV record points to a device.
 
     Raises:
-        InputError: a device is not in `addresses`, or its name is not valid in DNS.
+        InputError: a device's name is not valid in DNS.
     """
     served = served or Served()
     settings = settings or Settings()
-    if not servers:
-        raise InputError("at least one name server is required", key="servers")
-    _check_known(addresses, servers, "servers")
-    for what, offered in (("mqtt", served.mqtt), ("coap", served.coap), ("http", served.http)):
-        _check_known(addresses, tuple(offered), f"served.{what}")
-    _check_known(addresses, tuple(replaces or ()), "replaces")
     server_devices = tuple(servers)
-    listeners = listeners or {}
-    listeners_of = {server: tuple(listeners.get(server, (Listener(),))) for server in servers}
-    ports = {server: _announced_ports(listeners_of[server], addresses[server]) for server in servers}
     plans = {}
     for device in addresses:
-        announced = _announced(device, ports, roles or {}, kinds or {}, served, storage, replaces or {})
+        announced = _announced(device, servers, roles or {}, kinds or {}, served, storage)
         try:
             check(announced)
         except ValueError as error:
@@ -94,26 +79,19 @@ def names_plan(
             name_server = NodePlan(
                 NAMES, partial(NameServer, addresses, server_devices, settings), NAMES_PORT
             )
-            plans[device] = DevicePlan((name_server, announcer), (dns_port(listeners_of[device]),))
+            plans[device] = DevicePlan((name_server, announcer), (dns_port(),))
         else:
             plans[device] = DevicePlan((announcer,))
     return plans
 
 
-def _announced_ports(listeners: Sequence[Listener], device_ip: str) -> tuple[int, ...]:
-    """The distinct ports on which a server listens at its device's own address."""
-    ports = [listener.port for listener in listeners if listener.ip in ("", device_ip)]
-    return tuple(dict.fromkeys(ports))
-
-
 def _announced(
     device: str,
-    servers: Mapping[str, tuple[int, ...]],
+    servers: Sequence[str],
     roles: Mapping[str, str],
     kinds: Mapping[str, Sequence[str]],
     served: Served,
     storage: Tier | None,
-    replaces: Mapping[str, str],
 ) -> Announce:
     services = []
     if device in served.mqtt:
@@ -121,9 +99,9 @@ def _announced(
     if device in served.coap:
         services.append(Service(COAP, served.coap[device]))
     if device in served.http:
-        port, weight = served.http[device]
-        services.append(Service(HTTP, port, weight))
-    services += [Service(DNS, port) for port in servers.get(device, ())]
+        services.append(Service(HTTP, served.http[device]))
+    if device in servers:
+        services.append(Service(DNS, PORT))
     if storage is not None and device in storage.hosts:
         services.append(Service(REDIS, REDIS_PORT))
         for group, replicas in storage.groups.items():
@@ -131,25 +109,11 @@ def _announced(
                 services.append(Service(f"_redis._tcp.{group}.kv", REDIS_PORT))
     texts = [f"role={roles[device]}"] if device in roles else []
     texts += [f"kind={kind}" for kind in kinds.get(device, ())]
-    name = device
-    generation = 0
-    while name in replaces:  # follow a chain of replacements
-        if generation > len(replaces):
-            raise InputError(f"the replacements of {device} form a cycle", key="replaces")
-        name = replaces[name]
-        generation += 1
-    needs_gateway_alias = device in served.http and name != GATEWAY
+    needs_gateway_alias = device in served.http and device != GATEWAY
     return Announce(
-        name=name,
+        name=device,
         lease_s=1.0,  # the announcer overrides this
-        generation=generation,
         aliases=(GATEWAY,) if needs_gateway_alias else (),
         services=tuple(services),
         texts=tuple(texts),
     )
-
-
-def _check_known(addresses: Mapping[str, str], devices: Sequence[str], key: str) -> None:
-    for device in devices:
-        if device not in addresses:
-            raise unknown("device", device, addresses, key)

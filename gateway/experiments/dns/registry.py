@@ -80,8 +80,8 @@ class Registry:
         claims = (
             entry for entry in entries if entry.until_s > now and labels_of(entry.announced.name) == name
         )
-        # The highest generation wins. On a tie, the earliest registration wins.
-        return max(claims, key=lambda entry: (entry.announced.generation, -entry.since), default=None)
+        # Names ignore case, so two devices may claim one. The earlier registration wins.
+        return min(claims, key=lambda entry: entry.since, default=None)
 
     def entry(self, device: str, now: float) -> Entry | None:
         """Return the device's entry, unless it has expired or another device holds its name."""

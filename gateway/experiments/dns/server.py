@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import socket
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from typing import Literal, cast
 
 import msgspec
@@ -27,14 +27,6 @@ _LENGTH_BYTES = 2
 Reply = Callable[[bytes], None]
 
 
-class Listener(msgspec.Struct, frozen=True):
-    """An address to listen on, for both UDP and TCP."""
-
-    ip: str = ""
-    """Empty: the device's own address."""
-    port: int = PORT
-
-
 class Bounds(msgspec.Struct, frozen=True):
     """Limits on the resources that clients can use."""
 
@@ -51,12 +43,12 @@ class Bounds(msgspec.Struct, frozen=True):
 class DnsBinding:
     """`underlay.plan.Binding` for DNS."""
 
-    def __init__(self, listeners: Iterable[Listener] = (Listener(),), bounds: Bounds | None = None) -> None:
+    def __init__(self, port: int = PORT, bounds: Bounds | None = None) -> None:
         self.bounds = bounds or Bounds()
         self.connections: dict[Connection, None] = {}
-        self._listeners = tuple(listeners)
-        self._servers: list[asyncio.Server] = []
-        self._datagrams: list[asyncio.DatagramTransport] = []
+        self._port = port
+        self._server: asyncio.Server | None = None
+        self._datagrams: asyncio.DatagramTransport | None = None
         self._waiting: dict[int, Reply] = {}
         self._token = 0
         self._sweep: asyncio.TimerHandle | None = None
@@ -64,15 +56,12 @@ class DnsBinding:
     async def start(self, host: BindingHost) -> None:
         self._host = host
         self._loop = asyncio.get_running_loop()
-        for listener in self._listeners:
-            ip = listener.ip or host.ip
-            datagrams, _ = await self._loop.create_datagram_endpoint(
-                lambda: Datagrams(self), local_addr=(ip, listener.port)
-            )
-            self._datagrams.append(datagrams)
-            self._servers.append(
-                await self._loop.create_server(lambda: Connection(self), ip, listener.port, backlog=128)
-            )
+        self._datagrams, _ = await self._loop.create_datagram_endpoint(
+            lambda: Datagrams(self), local_addr=(host.ip, self._port)
+        )
+        self._server = await self._loop.create_server(
+            lambda: Connection(self), host.ip, self._port, backlog=128
+        )
         self._sweep = self._loop.call_later(self.bounds.idle_s / 4, self._close_idle)
 
     def send(self, node: str, message: Message) -> None:
@@ -84,14 +73,13 @@ class DnsBinding:
     async def close(self) -> None:
         if self._sweep is not None:
             self._sweep.cancel()
-        for datagrams in self._datagrams:
-            datagrams.close()
-        for server in self._servers:
-            server.close()
-        for connection in list(self.connections):
-            connection.abort()
-        for server in self._servers:
-            await server.wait_closed()
+        if self._datagrams is not None:
+            self._datagrams.close()
+        if self._server is not None:
+            self._server.close()
+            for connection in list(self.connections):
+                connection.abort()
+            await self._server.wait_closed()
 
     def now(self) -> float:
         """Seconds, on the loop's clock."""
@@ -231,7 +219,6 @@ class NoClients(Node):
     """Replaces the binding in the simulation, which has no external clients."""
 
 
-def dns_port(listeners: Iterable[Listener] = (Listener(),), bounds: Bounds | None = None) -> BindingPlan:
+def dns_port() -> BindingPlan:
     """The binding of a name server, for its `DevicePlan`."""
-    listeners = tuple(listeners)
-    return BindingPlan(NAME, NoClients, lambda: DnsBinding(listeners, bounds), listeners[0].port)
+    return BindingPlan(NAME, NoClients, DnsBinding, PORT)

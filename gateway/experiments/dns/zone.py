@@ -20,7 +20,6 @@ import dns.rcode
 import dns.rdata
 import dns.rdataclass
 import dns.reversename
-import msgspec
 from dns.rdatatype import RdataType
 from dns.rdtypes.ANY.NS import NS
 from dns.rdtypes.ANY.PTR import PTR
@@ -36,6 +35,12 @@ from underlay.plan import DOMAIN
 
 QUERY_BYTES_MAX = 4096
 """Longer queries get FORMERR without being parsed."""
+_TTL_S = 5
+"""The maximum TTL. The device's remaining lease also limits it."""
+_NEGATIVE_TTL_S = 1
+"""The TTL of negative answers."""
+_UDP_BYTES_MAX = 1232
+"""Caps UDP responses regardless of the client's limit, to avoid fragmentation."""
 
 _HEADER_BYTES = 12
 # The parts of a header that are read without parsing the message (RFC 1035, 4.1.1).
@@ -57,33 +62,14 @@ Records = dict[RdataType, tuple[int, list[dns.rdata.Rdata]]]
 """The records at one name: the TTL in seconds and the data, by type."""
 
 
-class ZoneSettings(msgspec.Struct, frozen=True):
-    """The domain, cache lifetimes and response size."""
-
-    domain: str = DOMAIN
-    ttl_s: int = 5
-    """The maximum TTL. The device's remaining lease also limits it."""
-    negative_ttl_s: int = 1
-    """The TTL of negative answers."""
-    udp_bytes_max: int = 1232
-    """Caps UDP responses regardless of the client's limit, to avoid fragmentation."""
-
-
 class Zone:
     """The zone. `addresses` maps devices to IPv4 addresses; `servers` are the name servers' devices."""
 
-    def __init__(
-        self,
-        registry: Registry,
-        addresses: Mapping[str, str],
-        servers: Sequence[str],
-        settings: ZoneSettings | None = None,
-    ) -> None:
+    def __init__(self, registry: Registry, addresses: Mapping[str, str], servers: Sequence[str]) -> None:
         self._registry = registry
         self._addresses = addresses
         self._servers = tuple(servers)
-        self._settings = settings or ZoneSettings()
-        self._origin = dns.name.from_text(self._settings.domain)
+        self._origin = dns.name.from_text(DOMAIN)
         self._reverse = tuple(dns.name.from_text(zone) for zone in reverse_zones(addresses.values()))
         self._pointers: dict[Labels, str] = {}
         """Devices by the labels of their in-addr.arpa name."""
@@ -116,7 +102,7 @@ class Zone:
             return _header(wire, dns.rcode.NOTAUTH)
         except Exception:  # any parser failure on untrusted bytes means a malformed query
             return _header(wire, dns.rcode.FORMERR)
-        response = dns.message.make_response(query, our_payload=self._settings.udp_bytes_max, pad=0)
+        response = dns.message.make_response(query, our_payload=_UDP_BYTES_MAX, pad=0)
         # `edns` is the EDNS version, or -1 without EDNS. Only version 0 is supported.
         if query.edns > 0:
             response.set_rcode(dns.rcode.BADVERS)
@@ -129,7 +115,7 @@ class Zone:
             return _TCP_BYTES
         if query.edns < 0:
             return _UDP_BYTES
-        return max(_UDP_BYTES, min(query.payload, self._settings.udp_bytes_max))
+        return max(_UDP_BYTES, min(query.payload, _UDP_BYTES_MAX))
 
     def _fill(self, response: dns.message.Message, now: float, settled: bool) -> None:
         question = response.question[0]
@@ -165,9 +151,7 @@ class Zone:
         if not wanted:
             if not exists:
                 response.set_rcode(dns.rcode.NXDOMAIN)
-            response.authority.append(
-                from_rdata_list(origin, self._settings.negative_ttl_s, [self._soa(origin)])
-            )
+            response.authority.append(from_rdata_list(origin, _NEGATIVE_TTL_S, [self._soa(origin)]))
 
     def _add_targets(self, response: dns.message.Message, data: list[dns.rdata.Rdata], now: float) -> None:
         """Add the addresses of SRV and NS targets, which saves the client a query."""
@@ -199,8 +183,8 @@ class Zone:
         """Return the records at `name`, and whether the name exists."""
         records: Records = {}
         if name == origin:
-            records[RdataType.SOA] = self._settings.ttl_s, [self._soa(origin)]
-            records[RdataType.NS] = self._settings.ttl_s, [self._ns(server) for server in self._servers]
+            records[RdataType.SOA] = _TTL_S, [self._soa(origin)]
+            records[RdataType.NS] = _TTL_S, [self._ns(server) for server in self._servers]
             return records, True
         labels = tuple(label.lower() for label in name.labels)
         if origin is not self._origin:
@@ -231,7 +215,7 @@ class Zone:
                 if labels_of(service.name) == relative_name:
                     host = self._host(entry.announced.name)
                     services.append(
-                        SRV(_IN, RdataType.SRV, service.priority, service.weight, service.port, host)
+                        SRV(_IN, RdataType.SRV, priority=0, weight=1, port=service.port, target=host)
                     )
         if services:
             records[RdataType.SRV] = self._ttl_s(entries, now), services
@@ -258,24 +242,23 @@ class Zone:
     def _ttl_s(self, entries: list[Entry], now: float) -> int:
         """Limit the TTL to the shortest remaining lease."""
         remaining_s = [int(entry.until_s - now) for entry in entries]
-        return max(0, min(self._settings.ttl_s, *remaining_s))
+        return max(0, min(_TTL_S, *remaining_s))
 
     def _host(self, name: str) -> dns.name.Name:
         return dns.name.from_text(name, self._origin)
 
     def _soa(self, origin: dns.name.Name) -> dns.rdata.Rdata:
         # There are no secondaries, so refresh, retry and expire are placeholders.
-        settings = self._settings
         return SOA(
             _IN,
             RdataType.SOA,
             mname=self._host(self._servers[0]),
             rname=self._host("hostmaster"),
             serial=self._registry.changes & 0xFFFF_FFFF,
-            refresh=settings.ttl_s,
-            retry=settings.ttl_s,
-            expire=settings.ttl_s,
-            minimum=settings.negative_ttl_s,
+            refresh=_TTL_S,
+            retry=_TTL_S,
+            expire=_TTL_S,
+            minimum=_NEGATIVE_TTL_S,
         )
 
     def _ns(self, server: str) -> dns.rdata.Rdata:

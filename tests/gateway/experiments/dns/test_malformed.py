@@ -16,7 +16,7 @@ import pytest
 
 from gateway.experiments.dns.messages import Announce, Asked, Service
 from gateway.experiments.dns.node import NameServer, Settings
-from gateway.experiments.dns.server import Bounds, DnsBinding, Listener
+from gateway.experiments.dns.server import Bounds, DnsBinding
 from tests.edge.mqtt.wire import Wire
 from tests.ports import free_port
 from tests.waiting import until_async
@@ -57,7 +57,7 @@ class Server:
     def __init__(self, bounds: Bounds | None = None) -> None:
         self.port = free_port()
         self.complaints: list[dict[str, Any]] = []
-        self.binding = ManualClockBinding([Listener(self.ip, self.port)], bounds)
+        self.binding = ManualClockBinding(self.port, bounds)
         self._wire = Wire()
         self._wire.add("ns/names", lambda: NameServer(ADDRESSES, ("ns",), Settings()))
         self._wire.add("ns/@dns", lambda: BindingAdapter(self.binding))

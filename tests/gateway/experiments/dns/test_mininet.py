@@ -58,7 +58,7 @@ def test_a_crashed_device_leaves_the_zone_but_keeps_its_host_name(tmp_path: Path
         tuple(Link("hub", name, WIRE, WIRE) for name in ("ns", "cam3", "user")),
     )
     ips = addresses(network)
-    devices = names_plan(ips, ("ns",), served=Served(http={"hub": (8080, 2)}), settings=SETTINGS)
+    devices = names_plan(ips, ("ns",), served=Served(http={"hub": 8080}), settings=SETTINGS)
     script = SCRIPT.replace("{ip_of_server}", ips["ns"]).replace("{python}", sys.executable)
     program = ProgramPlan("user", ("sh", "{dir}/script"), {"script": script})
     devices["user"] = msgspec.structs.replace(devices["user"], programs=(program,))
@@ -72,7 +72,7 @@ def test_a_crashed_device_leaves_the_zone_but_keeps_its_host_name(tmp_path: Path
         search_domain=DOMAIN,
     )
     answers = tmp_path / "devices" / "user" / "user" / "answers"
-    records = f"A {ips['cam3']}", "PTR cam3.birdhouse.test.", "SRV 0 2 8080 hub.birdhouse.test."
+    records = f"A {ips['cam3']}", "PTR cam3.birdhouse.test.", "SRV 0 1 8080 hub.birdhouse.test."
     from_dig = [f"{over} {record}" for over in ("notcp", "tcp") for record in records]
     with kept_up(plan, tmp_path) as run:
         wait_for_new_lines(answers, *from_dig, "status: REFUSED", ips["cam3"], ips["hub"])

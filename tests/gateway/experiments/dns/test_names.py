@@ -1,4 +1,4 @@
-"""Name resolution in the simulation while devices crash, restart and are replaced."""
+"""Name resolution in the simulation while devices crash and restart."""
 
 from __future__ import annotations
 
@@ -10,12 +10,10 @@ import msgspec
 import pytest
 
 from gateway.experiments.dns.messages import Announce, Answered, Asked
-from gateway.experiments.dns.node import Announcer, Settings
+from gateway.experiments.dns.node import Settings
 from gateway.experiments.dns.plan import Served, names_plan
-from gateway.experiments.dns.server import Listener
 from kv.tiers import tier
 from underlay.emulation.run.network_builder import addresses
-from underlay.errors import InputError
 from underlay.faults import Crash, Pause, Restart, Resume
 from underlay.messages import Message
 from underlay.network import Device, Link, Network
@@ -58,9 +56,8 @@ class Scene:
             ("ns1", "ns2"),
             roles={"cam3": "birdhouse"},
             kinds={"cam3": ("image", "temperature")},
-            served=Served({"hub": 1883}, {"cam3": 5683}, {"gw1": (8080, 3), "gw2": (8080, 1)}),
+            served=Served({"hub": 1883}, {"cam3": 5683}, {"gw1": 8080, "gw2": 8080}),
             storage=tier("sharded", ("s1", "s2", "s3"), groups=1),
-            replaces={"new3": "cam3"},
             settings=SETTINGS,
         )
         for server in ("ns1", "ns2"):
@@ -95,9 +92,10 @@ def test_devices_announce_their_names_and_services() -> None:
     assert scene.ask("_mqtt._tcp.birdhouse.test", "SRV") == ["0 1 1883 hub.birdhouse.test."]
     assert scene.ask("_coap._udp.birdhouse.test", "SRV") == ["0 1 5683 cam3.birdhouse.test."]
     assert scene.ask("_http._tcp.birdhouse.test", "SRV") == [
+        "0 1 8080 gw1.birdhouse.test.",
         "0 1 8080 gw2.birdhouse.test.",
-        "0 3 8080 gw1.birdhouse.test.",
     ]
+    assert scene.ask("_dns._udp.birdhouse.test", "SRV") == [f"0 1 53 ns{n}.birdhouse.test." for n in (1, 2)]
     storage = [f"0 1 6379 s{n}.birdhouse.test." for n in (1, 2, 3)]
     assert scene.ask("_redis._tcp.kv.birdhouse.test", "SRV") == storage
     assert scene.ask("_redis._tcp.g1.kv.birdhouse.test", "SRV") == storage
@@ -121,13 +119,6 @@ def test_a_device_that_dies_is_gone_after_its_lease_and_back_when_it_starts() ->
         if record.get("holder") == "cam3" and record["device"] == "ns1"
     ]
     assert told == ["name-found", "name-lost", "name-found"]
-
-
-def test_a_replacement_takes_the_name_over() -> None:
-    scene = Scene()
-    scene.world.apply(Restart("new3"))
-    scene.run(BACK_S)
-    assert scene.ask("cam3.birdhouse.test") == ["10.77.0.5"]
 
 
 def test_one_name_server_is_as_good_as_the_other() -> None:
@@ -166,32 +157,3 @@ def test_an_impossible_announcement_is_refused_and_told() -> None:
     scene.run(0.1)
     refused = [r["sender"] for r in scene.world.records() if r["event"] == "announcement-refused"]
     assert refused == ["cam3/announcer", "stranger/announcer"]
-
-
-def test_a_plan_without_servers_or_with_unknown_devices_is_refused() -> None:
-    with pytest.raises(InputError, match="name server"):
-        names_plan({"a": "10.77.0.1"}, ())
-    with pytest.raises(InputError, match="no device 'b'"):
-        names_plan({"a": "10.77.0.1"}, ("b",))
-    with pytest.raises(InputError, match="form a cycle"):
-        names_plan({"a": "10.77.0.1", "b": "10.77.0.2"}, ("a",), replaces={"a": "b", "b": "a"})
-
-
-@pytest.mark.parametrize(
-    ("listeners", "ports"),
-    [
-        pytest.param(None, [53], id="by default"),
-        pytest.param([Listener(port=5353)], [5353], id="another port"),
-        pytest.param([Listener(), Listener(port=5353), Listener("10.77.0.1")], [53, 5353], id="several"),
-        pytest.param([Listener("127.0.0.1", 5353)], [], id="an address that is not the device's"),
-    ],
-)
-def test_the_record_of_name_servers_says_where_they_listen(
-    listeners: list[Listener] | None, ports: list[int]
-) -> None:
-    listeners_by_host = None if listeners is None else {"ns": listeners}
-    plans = names_plan({"ns": "10.77.0.1", "cam": "10.77.0.2"}, ("ns",), listeners=listeners_by_host)
-    announcer = plans["ns"].nodes[-1].make()
-    assert isinstance(announcer, Announcer)
-    services = announcer.announced.services
-    assert [service.port for service in services if service.name == "_dns._udp"] == ports

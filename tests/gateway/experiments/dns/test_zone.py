@@ -27,8 +27,8 @@ ADDRESSES = {
 LEASE_S = 15.0
 
 
-def announced(name: str, *services: Service, aliases: tuple[str, ...] = (), generation: int = 0) -> Announce:
-    return Announce(name, LEASE_S, generation, aliases, services, ("role=thing", "kind=image"))
+def announced(name: str, *services: Service, aliases: tuple[str, ...] = ()) -> Announce:
+    return Announce(name, LEASE_S, aliases, services, ("role=thing", "kind=image"))
 
 
 def registry() -> Registry:
@@ -36,8 +36,8 @@ def registry() -> Registry:
     devices = Registry()
     devices.announce("ns", announced("ns"), 0.0)
     devices.announce("cam3", announced("cam3"), 0.0)
-    for name, weight in (("gw1", 3), ("gw2", 1)):
-        devices.announce(name, announced(name, Service("_http._tcp", 80, weight), aliases=("gateway",)), 0.0)
+    for name in ("gw1", "gw2"):
+        devices.announce(name, announced(name, Service("_http._tcp", 80), aliases=("gateway",)), 0.0)
     return devices
 
 
@@ -68,7 +68,7 @@ def data(response: dns.message.Message) -> list[str]:
         ("gateway.birdhouse.test", "A", ["10.77.0.3", "10.77.0.4"]),
         ("2.0.77.10.in-addr.arpa", "PTR", ["cam3.birdhouse.test."]),
         ("cam3.birdhouse.test", "TXT", ['"role=thing" "kind=image"']),
-        ("_http._tcp.birdhouse.test", "SRV", ["0 1 80 gw2.birdhouse.test.", "0 3 80 gw1.birdhouse.test."]),
+        ("_http._tcp.birdhouse.test", "SRV", ["0 1 80 gw1.birdhouse.test.", "0 1 80 gw2.birdhouse.test."]),
         ("birdhouse.test", "NS", ["ns.birdhouse.test."]),
         ("0.77.10.in-addr.arpa", "NS", ["ns.birdhouse.test."]),
         ("cam3.birdhouse.test", "ANY", ['"role=thing" "kind=image"', "10.77.0.2"]),
@@ -148,18 +148,6 @@ def test_when_the_lease_is_over_the_name_is_gone(name: str) -> None:
 def test_an_unsettled_server_answers_servfail() -> None:
     assert ask("cam4.birdhouse.test", "A", settled=False).rcode() == dns.rcode.SERVFAIL
     assert data(ask("cam3.birdhouse.test", "A", settled=False)) == ["10.77.0.2"]
-
-
-def test_a_replacement_gets_the_name_and_the_replaced_loses_its_records() -> None:
-    """Even while both announce; and when the replacement dies, what it replaced is itself again."""
-    names = registry()
-    names.announce("new", announced("cam3", Service("_coap._udp", 5683), generation=1), 1.0)
-    names.announce("cam3", announced("cam3"), 10.0)
-    served = zone(names)
-    assert data(ask("cam3.birdhouse.test", "A", of=served)) == ["10.77.0.5"]
-    assert data(ask("5.0.77.10.in-addr.arpa", "PTR", of=served)) == ["cam3.birdhouse.test."]
-    assert ask("2.0.77.10.in-addr.arpa", "PTR", of=served).rcode() == dns.rcode.NXDOMAIN
-    assert data(ask("cam3.birdhouse.test", "A", of=served, now=20.0)) == ["10.77.0.2"]
 
 
 def test_the_current_holder_wins_a_tie() -> None:
@@ -349,7 +337,6 @@ def test_packets_that_scapy_spoils_do_not_make_it_fail() -> None:
         Announce("cam", 1.0, aliases=("a",) * 17),
         Announce("cam", 1.0, services=(Service("_http._tcp", 0),)),
         Announce("cam", 1.0, services=(Service("_http._tcp", 65536),)),
-        Announce("cam", 1.0, services=(Service("_http._tcp", 80, -1),)),
         Announce("cam", 1.0, texts=("é" * 128,)),
     ],
 )
