@@ -9,7 +9,7 @@ A `source` here is the name of a feed (`edge.caching.feeds`).
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from itertools import islice
 
 import msgspec
@@ -76,6 +76,7 @@ class CollectorConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The announcing sources that are neither observed nor polled."""
     deadline_s: float = 0.0
     """How long after an announcement the retries stay frequent."""
+    urgent_kinds: frozenset[str] = frozenset()
 
 
 class LogProgress:
@@ -112,9 +113,9 @@ class LogProgress:
         self.retrying = False
         """A request has failed, and waits for the `follow` timer."""
 
-    def missing(self, at_most: int) -> list[tuple[int, int]]:
+    def missing(self, at_most: int, urgent_kinds: Collection[str] = ()) -> list[tuple[int, int]]:
         """Return the positions and parts to fetch next."""
-        unrequested = (part for part in self._wanted() if part not in self.fetching)
+        unrequested = (part for part in self._wanted(urgent_kinds) if part not in self.fetching)
         return list(islice(unrequested, at_most))
 
     def may_skip_ahead(self) -> bool:
@@ -141,19 +142,23 @@ class LogProgress:
             return None
         return self.partial.pop(position).whole()
 
-    def _wanted(self) -> Iterator[tuple[int, int]]:
+    def _wanted(self, urgent_kinds: Collection[str]) -> Iterator[tuple[int, int]]:
         """Yield the missing (position, part) pairs in the order of fetching.
 
-        New entries come first, so that a missed reading does not wait for a whole photograph.
+        New entries come first, so that a missed reading does not wait for a whole photograph. Only its
+        first part shows an entry's kind. So if any may be urgent, that of every entry is fetched first.
         """
+        for position, entry in self.partial.items():
+            if entry.kind in urgent_kinds:
+                yield from ((position, part) for part in entry.missing)
         missing_positions = Intervals(self.known).minus(self.held)
-        if len(self.partial) < PARTIAL_ENTRIES_MAX:
+        if urgent_kinds or len(self.partial) < PARTIAL_ENTRIES_MAX:
             for position in missing_positions:
                 if position not in self.partial:
                     yield position, 0
         for position in sorted(self.partial):
-            for part in self.partial[position].missing:
-                yield position, part
+            if self.partial[position].kind not in urgent_kinds:
+                yield from ((position, part) for part in self.partial[position].missing)
 
 
 class Collector:
@@ -370,7 +375,7 @@ class Collector:
             return
         timing = self._timings.of_source(source)
         free_slots = timing.fetches_max - len(progress.fetching)
-        for position, part in progress.missing(max(0, free_slots)):
+        for position, part in progress.missing(max(0, free_slots), self._config.urgent_kinds):
             progress.fetching.add((position, part))
             path: tuple[str, ...] = (source, LOG, str(position))
             if timing.in_parts:

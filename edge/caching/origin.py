@@ -63,6 +63,7 @@ class OriginConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     gaps_s: Mapping[str, float] = {}
     """By kind, the shortest time between two observations. `/latest/<kind>` is fresh until the next can come,
     but for at least a second. For other kinds, `max_age_s` applies."""
+    urgent_kinds: frozenset[str] = frozenset()
 
 
 class Committed(Message, frozen=True, array_like=True, tag=2):
@@ -83,7 +84,7 @@ class Origin:
         self.feed = feed
         self._config = config
         key_prefix = f"{feed}/".encode() if feed else b""
-        self._log = Log(config.log_bytes, config.durable_log, key_prefix)
+        self._log = Log(config.log_bytes, config.durable_log, key_prefix, config.urgent_kinds)
         self._transfers = Transfers()
         self._latest: dict[str, tuple[Observation, int]] = {}
         self._observers: dict[int, tuple[Path, Tuning]] = {}

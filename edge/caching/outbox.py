@@ -7,7 +7,7 @@ A *mirror* is an awake device that stores and serves a sleeping birdhouse's obse
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field
 
 from edge.caching.origin import Committed
@@ -42,8 +42,10 @@ class Transfer:
 class Outbox:
     """A `DeviceQueue` of transfers. A crash loses them, unless `durable`."""
 
-    def __init__(self, bytes_max: int, durable: bool, part_bytes: int) -> None:
-        self._queue = DeviceQueue[Transfer](bytes_max)
+    def __init__(
+        self, bytes_max: int, durable: bool, part_bytes: int, urgent_kinds: Collection[str] = ()
+    ) -> None:
+        self._queue = DeviceQueue[Transfer](bytes_max, urgent_kinds=urgent_kinds)
         self._durable = durable
         self._part_bytes = part_bytes
 
@@ -82,10 +84,10 @@ class Outbox:
         The next large observation starts only after the current one is removed.
         """
         queue = self._queue
-        for queued in queue.waiting(Lane.READINGS):
+        for queued in queue.waiting(Lane.URGENT, Lane.READINGS):
             yield queued, 0
         if not queue.in_flight:
-            queue.take(Lane.LONG_READINGS, Lane.PHOTOGRAPHS)
+            queue.take(Lane.LONG_URGENT, Lane.LONG_READINGS, Lane.PHOTOGRAPHS)
         for queued in queue.in_flight.values():
             for block in queued.item.missing_at(mirror):
                 yield queued, block

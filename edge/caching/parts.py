@@ -81,6 +81,7 @@ class PartialEntry:
             raise msgspec.DecodeError(str(error)) from error
         if not 1 <= self._first.parts <= PARTS_MAX:
             raise msgspec.DecodeError(f"an entry has 1 to {PARTS_MAX} parts, not {self._first.parts}")
+        self.kind = self._first.observation.kind
         self._etag = etag
         self._pieces = {0: self._first.observation.payload}
         self.missing = dict.fromkeys(range(1, self._first.parts))

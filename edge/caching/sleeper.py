@@ -62,6 +62,7 @@ class SleeperConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     timeout_s: float = 10.0
     """Time after which the sleep cycle gives up a connection. A second mirror should be tried before that."""
     part_bytes: int = BLOCK_BYTES
+    urgent_kinds: frozenset[str] = frozenset()
 
 
 class Sleeper(SleepingNode):
@@ -71,7 +72,7 @@ class Sleeper(SleepingNode):
 
     def __init__(self, config: SleeperConfig) -> None:
         self._config = config
-        self._outbox = Outbox(config.queue_bytes, config.durable_log, config.part_bytes)
+        self._outbox = Outbox(config.queue_bytes, config.durable_log, config.part_bytes, config.urgent_kinds)
         self._in_flight: dict[int, tuple[Queued[Transfer], int]] = {}
         """By token: the observation and the number of its block."""
         self._sending = False

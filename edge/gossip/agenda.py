@@ -8,10 +8,11 @@ from math import inf
 
 from edge.gossip.messages import ItemId
 
-Turn = tuple[bool, int]
-"""An item's priority: (whether it is large, its number in the order of announcement).
+Turn = tuple[bool, bool, int]
+"""An item's priority: (whether it can wait, whether it is large, its number in the order of announcement).
 
-Among the items that are due, the lowest goes first, so small items precede large ones. Each is unique.
+Among the items that are due, the lowest goes first, so urgent items precede small and large ones.
+Each is unique.
 """
 _Entry = tuple[float, Turn, ItemId]
 """The due time, the priority and the item."""

@@ -137,6 +137,7 @@ class GossipConfig(msgspec.Struct, frozen=True):
     """Whether the radio repeats lost unicasts. A device with a single neighbour then uses them."""
     show_to: str | None = None
     """Name of a local node that gets a copy of every observation, for viewers."""
+    urgent_kinds: frozenset[str] = frozenset()
 
     def passes_on(self, device: str, stream: StreamId) -> bool:
         """Whether `device` sends this stream's items to others."""

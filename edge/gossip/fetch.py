@@ -257,7 +257,7 @@ class FetchScheduler:
         missing.due_s = due_s
         if due_s < inf:
             is_large = missing.count > 1
-            self._agenda.put(key, due_s, turn=(is_large, missing.serial))
+            self._agenda.put(key, due_s, turn=(not key.stream.is_urgent, is_large, missing.serial))
         else:
             self._agenda.remove(key)
 

@@ -28,6 +28,7 @@ from zlib import crc32
 from edge.gossip.messages import BOUNDS_MAX, CHUNKS_MAX, ItemId, StreamDigest, StreamId
 from edge.intervals import Intervals
 from edge.observation import ENCODED_BYTES_MAX
+from edge.queues.device_queue import URGENT_HISTORY_RATIO
 
 STREAMS_KNOWN_MAX = 65_536
 """Above this number of streams, the least recently changed one is forgotten."""
@@ -156,7 +157,7 @@ class _QuotaUse:
 
 
 class ItemStore:
-    """All items of a node. Above `bytes_max`, the oldest are evicted."""
+    """All items of a node. Above `bytes_max`, the oldest are evicted, and urgent ones last."""
 
     def __init__(self, bytes_max: int) -> None:
         self.bytes = 0
@@ -172,6 +173,9 @@ class ItemStore:
 
         An `OrderedDict` would need twice the memory.
         """
+        self._spared: deque[ItemId] = deque()
+        """The keys of the urgent items whose turn in `_order` has passed, oldest first."""
+        self._urgent_bytes = 0
         self._quota_use: dict[StreamId, _QuotaUse] = {}
         self._bytes_max = bytes_max
         self._held: dict[StreamId, Intervals] = {}
@@ -208,17 +212,20 @@ class ItemStore:
             item = SmallItem(data, now) if count == 1 else ChunkedItem(count, now)
             self.items[key] = item
             self._order.append(key)
-            self.bytes += item.size_bytes
+            self._account(key, item.size_bytes)
         elif len(item.chunks) != count:
             return None
         if isinstance(item, ChunkedItem):
             item.put(chunk, data, now)
-            self.bytes += len(data)
+            self._account(key, len(data))
         if item.whole:
             self._complete(key, now)
         while self.bytes > self._bytes_max and len(self._order) > 1:
-            oldest = self._order.popleft()
-            if oldest in self.items:
+            spares_urgent = self._urgent_bytes <= URGENT_HISTORY_RATIO * self._bytes_max
+            oldest = (self._spared if self._spared and not spares_urgent else self._order).popleft()
+            if oldest.stream.is_urgent and spares_urgent:
+                self._spared.append(oldest)
+            elif oldest in self.items:
                 self._evict(oldest)
         return item if item.whole else None
 
@@ -226,8 +233,8 @@ class ItemStore:
         """Store an item that is not `whole` yet. It replaces any chunks that have arrived."""
         partial_item = self.items.pop(key, None)
         if partial_item:
-            self._order.remove(key)
-            self.bytes -= partial_item.size_bytes
+            (self._spared if key in self._spared else self._order).remove(key)
+            self._account(key, -partial_item.size_bytes)
         for index, chunk in enumerate(chunks):
             self.add(key, index, len(chunks), chunk, now)
         return self.items[key]
@@ -266,7 +273,7 @@ class ItemStore:
         self._refund(key, item)
         self.items[key] = SmallItem(TOMBSTONE, now)
         if not item.pinned:
-            self.bytes += self.items[key].size_bytes - item.size_bytes
+            self._account(key, self.items[key].size_bytes - item.size_bytes)
         return True
 
     def pin(self, key: ItemId, chunks: list[bytes], now: float) -> Item:
@@ -411,8 +418,13 @@ class ItemStore:
             if self.needs_record(first_chunk):
                 self.dropped[key] = item
         self._refund(key, item)
-        self.bytes -= item.size_bytes
+        self._account(key, -item.size_bytes)
         self.evicted += 1
+
+    def _account(self, key: ItemId, change_bytes: int) -> None:
+        self.bytes += change_bytes
+        if key.stream.is_urgent:
+            self._urgent_bytes += change_bytes
 
     def _refund(self, key: ItemId, item: Item) -> None:
         if item.quota_bytes:

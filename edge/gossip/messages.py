@@ -25,7 +25,7 @@ BOUNDS_MAX = 32
 IP_UDP_BYTES = 28
 
 Name = Annotated[str, Meta(min_length=1, max_length=64)]
-Epoch = Annotated[int, Meta(ge=0, lt=1 << 32)]
+Epoch = Annotated[int, Meta(ge=-(1 << 31), lt=1 << 32)]
 Number = Annotated[int, Meta(ge=0, lt=1 << 48)]
 Count = Annotated[int, Meta(ge=1, le=CHUNKS_MAX)]
 Hops = Annotated[int, Meta(ge=0, lt=1 << 16)]
@@ -39,7 +39,15 @@ class StreamId(NamedTuple):
 
     device: Name
     epoch: Epoch
-    """Chosen at random when the node starts."""
+    """Chosen at random when the node starts. It is negative in the stream of a device's urgent readings."""
+
+    @property
+    def is_urgent(self) -> bool:
+        return self.epoch < 0
+
+    def urgent_twin(self) -> "StreamId":
+        """The stream for urgent readings. They need their own, because each is evicted in order."""
+        return StreamId(self.device, -1 - self.epoch // 2)
 
 
 class ItemId(NamedTuple):

@@ -5,7 +5,7 @@ Those items are the device's own and those of its sleeping neighbours, which are
 
 from __future__ import annotations
 
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Iterator
 
 from edge.events import Evicted
@@ -29,18 +29,22 @@ class Retention:
         self._item_store = item_store
         self._custody = custody
         self._stream = stream
-        self._next_number = 0
-        self._published: deque[tuple[ItemId, str]] = deque()
-        """The unpinned items that entered the overlay here, oldest first, with their observations' ids."""
+        self._next_numbers = Counter[StreamId]()
+        self._published = {is_urgent: deque[tuple[ItemId, str]]() for is_urgent in (False, True)}
+        """The unpinned items that entered the overlay here, with their observations' ids. Each of the two
+        classes is evicted oldest first."""
         self._queue: DeviceQueue[ItemId] | None = None
         """The device's own items. They are pinned, so that copies of other devices' cannot evict them."""
         if config.queue_bytes:
-            self._queue = DeviceQueue(config.queue_bytes, prefer_readings=False)
+            self._queue = DeviceQueue(
+                config.queue_bytes, prefer_readings=False, urgent_kinds=config.urgent_kinds, is_history=True
+            )
 
     def keep_own(self, ctx: Context, observation: Observation, chunks: list[bytes]) -> tuple[ItemId, Item]:
         """Store an observation of this device as the next item of its stream."""
-        key = ItemId(self._stream, self._next_number)
-        self._next_number += 1
+        stream = self._stream.urgent_twin() if observation.kind in self._config.urgent_kinds else self._stream
+        key = ItemId(stream, self._next_numbers[stream])
+        self._next_numbers[stream] += 1
         if self._queue is None:
             return key, self._introduce(ctx, key, str(observation.id), chunks, hops=0)
         item = self._item_store.pin(key, chunks, ctx.now)
@@ -71,7 +75,7 @@ class Retention:
             return False
         self.trace_evictions(ctx)
         if key.stream.device in self._config.sleepers:
-            for published_key, observation_id in reversed(self._published):
+            for published_key, observation_id in reversed(self._published[key.stream.is_urgent]):
                 if published_key == key:
                     self._custody.release(ctx.store, observation_id)
                     break
@@ -79,14 +83,15 @@ class Retention:
 
     def trace_evictions(self, ctx: Context) -> None:
         """Record the items that the item store has evicted, and delete them from the disk."""
-        while self._published:
-            key, observation_id = self._published[0]
-            if key in self._item_store.items:
-                break
-            self._published.popleft()
-            self._item_store.dropped.pop(key, None)
-            self._custody.release(ctx.store, observation_id)
-            ctx.emit(Evicted(observation_id))
+        for published in self._published.values():
+            while published:
+                key, observation_id = published[0]
+                if key in self._item_store.items:
+                    break
+                published.popleft()
+                self._item_store.dropped.pop(key, None)
+                self._custody.release(ctx.store, observation_id)
+                ctx.emit(Evicted(observation_id))
         dropped = self._item_store.dropped
         if dropped:
             record_drop(ctx, "evicted", self.forwardable(dropped))
@@ -104,6 +109,6 @@ class Retention:
         """Store an item that enters the overlay at this node."""
         item = self._item_store.add_whole(key, chunks, ctx.now)
         item.hops = hops
-        self._published.append((key, observation_id))
+        self._published[key.stream.is_urgent].append((key, observation_id))
         self.trace_evictions(ctx)
         return item

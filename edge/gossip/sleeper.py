@@ -13,7 +13,7 @@ The sleeper numbers its items itself. An item that two neighbours accept is ther
 
 from __future__ import annotations
 
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import NamedTuple
@@ -33,7 +33,7 @@ from edge.gossip.messages import (
     StreamId,
 )
 from edge.observation import Observation, Observed
-from edge.queues.device_queue import QUEUE_BYTES, DeviceQueue, Lane, Queued
+from edge.queues.device_queue import QUEUE_BYTES, URGENT_LANES, DeviceQueue, Lane, Queued
 from edge.sleeping.cycle import Backlog, ConfirmedParts, SleepingNode
 from underlay.messages import Message
 from underlay.node import Address, Context, Timer, address, device_of
@@ -75,6 +75,7 @@ class SleeperConfig(msgspec.Struct, frozen=True):
     part_bytes: int = 1024
     """Size of a chunk, and limit on the data of a batch."""
     queue_bytes: int = QUEUE_BYTES
+    urgent_kinds: frozenset[str] = frozenset()
 
 
 _Chunks = list[bytes]
@@ -105,11 +106,12 @@ class GossipSleeper(SleepingNode):
 
     def __init__(self, config: SleeperConfig) -> None:
         self._config = config
-        self._queue = DeviceQueue[_Chunks](config.queue_bytes)
+        self._queue = DeviceQueue[_Chunks](config.queue_bytes, urgent_kinds=config.urgent_kinds)
         self._confirmed = ConfirmedParts()
         self._batch: _Transfer | None = None
         self._chunked: _Transfer | None = None
-        self._next = ItemId(StreamId("", 0), 0)
+        self._stream = StreamId("", 0)
+        self._next_numbers = Counter[StreamId]()
         self._progress = 0
         self._in_flight_bytes = 0
         self._last_bytes = 0
@@ -182,7 +184,8 @@ class GossipSleeper(SleepingNode):
         self._send(ctx)
 
     def _begin_stream(self, ctx: Context) -> None:
-        self._next = ItemId(StreamId(ctx.device, ctx.rng.getrandbits(32)), 0)
+        self._stream = StreamId(ctx.device, ctx.rng.getrandbits(32))
+        self._next_numbers.clear()
 
     def _enqueue(self, ctx: Context, observation: Observation) -> None:
         chunks = split(observation.encode(), self._config.part_bytes)
@@ -255,7 +258,8 @@ class GossipSleeper(SleepingNode):
         instead would add another receipt to the gateway's queue, which would then never drain.
         """
         size_bytes = self._requests[self._serial].size_bytes
-        size_bytes += self._transmit(ctx, Handover(self._next, (), self._serial))
+        unused = ItemId(self._stream, self._next_numbers[self._stream])
+        size_bytes += self._transmit(ctx, Handover(unused, (), self._serial))
         self._in_flight_bytes += size_bytes
         self._await_answer(ctx, size_bytes)
 
@@ -312,30 +316,31 @@ class GossipSleeper(SleepingNode):
 
     def _next_transfer(self) -> _Transfer | None:
         """Choose what to send next. Small items go first, so that a photograph does not delay them."""
-        if not self._batch and self._queue.first(Lane.READINGS):
-            self._batch = self._numbered(self._take_batch())
+        if not self._batch and (entry := self._queue.first(Lane.URGENT, Lane.READINGS)):
+            self._batch = self._numbered(self._take_batch(entry.lane))
         if not (self._batch or self._chunked):
-            entry = self._queue.take(Lane.LONG_READINGS, Lane.PHOTOGRAPHS)
+            entry = self._queue.take(Lane.LONG_URGENT, Lane.LONG_READINGS, Lane.PHOTOGRAPHS)
             if entry:
                 self._chunked = self._numbered([entry])
         return self._batch or self._chunked
 
-    def _take_batch(self) -> list[Queued[_Chunks]]:
+    def _take_batch(self, lane: Lane) -> list[Queued[_Chunks]]:
         entries: list[Queued[_Chunks]] = []
         room_bytes = self._config.part_bytes
         while len(entries) < ITEMS_MAX:
-            entry = self._queue.first(Lane.READINGS)
+            entry = self._queue.first(lane)
             if entry is None or len(entry.item[0]) > room_bytes:
                 break
-            self._queue.take(Lane.READINGS)
+            self._queue.take(lane)
             entries.append(entry)
             room_bytes -= len(entry.item[0])
         return entries
 
     def _numbered(self, entries: list[Queued[_Chunks]]) -> _Transfer:
         """Assign item numbers. This happens just before sending, so that earlier discards leave no gaps."""
-        first = self._next
-        self._next = ItemId(first.stream, first.number + len(entries))
+        stream = self._stream.urgent_twin() if entries[0].lane in URGENT_LANES else self._stream
+        first = ItemId(stream, self._next_numbers[stream])
+        self._next_numbers[stream] += len(entries)
         return _Transfer(first, entries)
 
 

@@ -17,6 +17,8 @@ from underlay.messages import Message
 
 CLIENT = "@mqtt"
 """The client's address on every device."""
+URGENT_CLIENT = "@mqtt-urgent"
+"""A second client, whose TCP connection carries only urgent readings."""
 
 VIEWERS_SUFFIX = ".viewers"
 """Follows the device's name in the client id of its viewers."""

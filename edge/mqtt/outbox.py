@@ -26,21 +26,23 @@ class Outbox:
     """Adds and removes the entries of a queue. With `durable`, they survive a restart."""
 
     def __init__(self, queue: DeviceQueue[Entry], *, durable: bool) -> None:
-        self._queue = queue
+        self.queue = queue
         self._durable = durable
 
     def load(self, store: Store) -> None:
         """Restore the entries of an earlier incarnation as waiting."""
+        if not self._durable:
+            return
         for _, data in store.scan(_PREFIX, prefix_end(_PREFIX)):
             entry = _decode(data)
-            self._queue.next_number = entry.token
-            self._queue.add(Observation.decode(entry.payload), entry)
+            self.queue.next_number = entry.token
+            self.queue.add(Observation.decode(entry.payload), entry)
 
     def add(self, store: Store, observation: Observation, topic: str) -> list[str]:
         """Queue a message. Returns the ids that were discarded to make room, possibly including its own."""
-        entry = Entry(self._queue.next_number, str(observation.id), topic, observation.encode())
-        self._queue.add(observation, entry)
-        discarded = self._queue.trim()
+        entry = Entry(self.queue.next_number, str(observation.id), topic, observation.encode())
+        self.queue.add(observation, entry)
+        discarded = self.queue.trim()
         if self._durable:
             store.put(_key(entry.token), _encode(entry))
             for queued in discarded:
@@ -49,10 +51,10 @@ class Outbox:
 
     def acknowledge(self, store: Store, token: int) -> Entry | None:
         """Remove and return an entry in flight. Returns None for a duplicate acknowledgement."""
-        queued = self._queue.in_flight.get(token)
+        queued = self.queue.in_flight.get(token)
         if queued is None:
             return None
-        self._queue.remove(queued)
+        self.queue.remove(queued)
         if self._durable:
             store.delete(_key(token))
         return queued.item

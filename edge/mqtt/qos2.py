@@ -13,7 +13,8 @@ from __future__ import annotations
 
 from collections.abc import Container, Iterable
 
-from edge.mqtt.messages import CLIENT, Connected, Release
+from edge.mqtt.messages import Connected, Release
+from edge.mqtt.session import Session
 from underlay.node import Context
 
 _PACKET_ID_MAX = 0xFFFF
@@ -53,11 +54,11 @@ class Orphans:
         if broker in self._tracked:
             self._suspected.add(broker)
 
-    def release(self, ctx: Context, broker: str, window: int) -> None:
+    def release(self, ctx: Context, session: Session, window: int) -> None:
         """Start a release unless one is in progress. No message may be in flight to the broker."""
-        if broker not in self._releasing:
-            self._releasing.add(broker)
-            ctx.send(CLIENT, Release(broker, window))
+        if session.broker not in self._releasing:
+            self._releasing.add(session.broker)
+            ctx.send(session.client, Release(session.broker, window))
 
     def on_connected(self, message: Connected) -> None:
         self._releasing.discard(message.broker)

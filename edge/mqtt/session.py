@@ -62,18 +62,25 @@ class Session:
 
     Args:
         client: address of the MQTT client. A device may have several.
+        twin: the node's first session with this broker, if this is its second. The trace shows them as one,
+            which is connected while either of them is.
     """
 
-    def __init__(self, broker: str, config: SessionConfig, client: Address = CLIENT) -> None:
+    def __init__(
+        self, broker: str, config: SessionConfig, client: Address = CLIENT, twin: Session | None = None
+    ) -> None:
+        self.twin = twin
+        if twin:
+            twin.twin = self
         self.broker = broker
-        self._client = client
+        self.client = client
         self.state: State = "idle"
         self.failures = 0
         """Failed attempts and lost connections since the last successful connect."""
         self.receive_maximum = 0
         self.reply_timeout_s = config.reply_timeout_s
         self.keepalive_s = config.keepalive_s
-        self.retry: Timer = ("connect", broker)
+        self.retry: Timer = ("connect", broker, client) if twin else ("connect", broker)
         self._config = config
 
     def start(self, ctx: Context) -> None:
@@ -92,9 +99,9 @@ class Session:
     def close(self, ctx: Context, *, abort: bool = False) -> None:
         """Disconnect, cleanly unless `abort` is set, and stop retrying."""
         if self.state in ("connected", "connecting"):
-            ctx.send(self._client, Disconnect(self.broker, abort))
+            ctx.send(self.client, Disconnect(self.broker, abort))
         if self.state == "connected":
-            ctx.emit(SessionChanged("disconnected", self.broker))
+            self._trace(ctx, "disconnected")
         ctx.cancel_timer(self.retry)
         self.state = "idle"
         self.failures = 0
@@ -103,13 +110,13 @@ class Session:
         self.state = "connected"
         self.failures = 0
         self.receive_maximum = message.receive_maximum
-        ctx.emit(SessionChanged("connected", self.broker, message.session_present))
+        self._trace(ctx, "connected", message.session_present)
 
     def on_disconnected(self, ctx: Context, message: Disconnected) -> None:
         if self.state == "idle":
             return  # sent before the client saw our Disconnect
         if self.state == "connected":
-            ctx.emit(SessionChanged("disconnected", self.broker))
+            self._trace(ctx, "disconnected")
         if message.reason in _TIMERS:
             ctx.emit(TimedOut(self.broker, _TIMERS[message.reason]))
         self.state = "waiting"
@@ -120,11 +127,15 @@ class Session:
         if self.state in ("idle", "waiting"):
             self._connect(ctx)
 
+    def _trace(self, ctx: Context, state: str, resumed: bool = False) -> None:
+        if not self.twin or self.twin.state != "connected":
+            ctx.emit(SessionChanged(state, self.broker, resumed))
+
     def _connect(self, ctx: Context) -> None:
         self.state = "connecting"
         config = self._config
         ctx.send(
-            self._client,
+            self.client,
             Connect(
                 broker=self.broker,
                 client_id=config.client_id or ctx.device,

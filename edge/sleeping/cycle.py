@@ -5,6 +5,7 @@ it looks at that node's `Backlog`. An empty one ends the connection, and so does
 
 After a timeout the device sleeps for twice as long as it tried, and this doubles with each further failure.
 New observations do not end that backoff. Otherwise an outage would cost a full timeout for each of them.
+Only an urgent reading is worth that.
 """
 
 from __future__ import annotations
@@ -27,6 +28,7 @@ from underlay.tracing.holdings import Holder, Holding
 BACKOFF_RATIO_MIN = 0.75
 """Each backoff is shortened at random, down to this share."""
 _PASSES_MAX = 2
+_BACKOFF_S_MIN = 1e-3
 
 
 class Backlog(NamedTuple):
@@ -96,6 +98,8 @@ class SleepConfig(msgspec.Struct, frozen=True, kw_only=True):
     batch: float = 1
     interval_s: float | None = None
     wake_on: tuple[str, ...] = ()
+    urgent_kinds: frozenset[str] = frozenset()
+    """Those of `wake_on` that also end a backoff."""
     timeout_s: float = 10.0
     backoff_max_s: float = 3600.0
     byte_s: float = 0.0
@@ -210,6 +214,10 @@ class DutyCycle(Node, Holder):
         is_full = self._batched and self._batched + self._settled >= self._config.batch
         if is_full or any(kind in self._config.wake_on for kind in kinds):
             self._cause = self._cause or "observation"
+        if self._backoff_s and not self._config.urgent_kinds.isdisjoint(kinds):
+            self._backoff_s = _BACKOFF_S_MIN
+            if self._state is _State.WAITING:
+                self._enter(ctx, _State.WAITING, self._backoff_s)
 
     def _complete_last_batch(self, ctx: Context) -> None:
         """Send the incomplete last batch at the time when running sensors would have filled it."""

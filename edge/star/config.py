@@ -52,6 +52,8 @@ class SubscribeConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     A message that was queued under another identifier and has no reading becomes a dead letter. 0 turns this
     off.
     """
+    urgent_filters: tuple[str, ...] = ()
+    """What another connection reads. If `filters` match such a message too, this copy is ignored."""
 
 
 class StarConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -62,3 +64,6 @@ class StarConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     publish: PublishConfig | None = None
     subscribe: SubscribeConfig | None = None
     session: SessionConfig = SessionConfig()
+    urgent_kinds: frozenset[str] = frozenset()
+    urgent_session: SessionConfig | None = None
+    """A second connection to each broker, for `urgent_kinds` and the subscriber's `urgent_filters`."""

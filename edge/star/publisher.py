@@ -12,12 +12,8 @@ returns when a preferred one is back.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from math import inf
-
 from edge.events import Copied, Discarded
 from edge.mqtt.messages import (
-    CLIENT,
     NO_MATCHING_SUBSCRIBERS,
     QUOTA_EXCEEDED,
     REFUSED,
@@ -34,49 +30,49 @@ from edge.mqtt.outbox import Entry, Outbox
 from edge.mqtt.qos2 import Orphans
 from edge.mqtt.session import Session
 from edge.observation import Observation, Observed
-from edge.queues.device_queue import DeviceQueue, Lane, Queued
+from edge.queues.device_queue import Lane, Queued
 from edge.star.config import PublishConfig
 from edge.star.topics import topic_of
 from underlay.node import Context
 
-REPUBLISH = "unheard"
-"""The timer after which refused messages are published again."""
-
 
 class Publisher:
-    """Moves observations from the outbox to the broker in use."""
+    """Moves observations from the outbox to the broker in use.
+
+    It takes only those in its `lanes`. The publisher of a second connection serves the others.
+    """
 
     def __init__(
         self,
         config: PublishConfig,
         sessions: dict[str, Session],
+        outbox: Outbox,
+        lanes: tuple[Lane, ...],
         keep_all: bool,
-        prefer_readings: bool = False,
     ) -> None:
+        self.republish_timer = ("unheard", *lanes)
+        """After it, refused messages are published again."""
+        self._lanes = lanes
         self._config = config
         self._sessions = sessions
         self._brokers = tuple(sessions)
         self._keep_all = keep_all
         """Keep unused connections open, because the device also subscribes."""
         self._active_index = 0
-        self._queue = DeviceQueue[Entry](
-            config.queue_bytes, entries_max=config.queue_max or inf, prefer_readings=prefer_readings
-        )
-        self._outbox = Outbox(self._queue, durable=config.durable_queue)
+        self._queue = outbox.queue
+        self._outbox = outbox
         self._broker_of: dict[int, str] = {}
         """Broker of each entry in flight, by token."""
         qos2_brokers = self._brokers if config.qos == 2 else ()
         self._orphans = Orphans(qos2_brokers)
         self._waiting = False
-        """Publishing pauses until the timer `REPUBLISH` fires."""
+        """Publishing pauses until `republish_timer` fires."""
         self._probing = False
         """The broker reported no subscribers, so only one message is sent at a time."""
         self._republish_s = 0.0
         """The latest delay before republishing, or 0 if a message has been accepted since."""
 
     def on_start(self, ctx: Context) -> None:
-        if self._config.durable_queue:
-            self._outbox.load(ctx.store)
         self._active.start(ctx)
 
     def on_message(self, ctx: Context, message: Observed | Published | Released | Flushed) -> None:
@@ -88,7 +84,7 @@ class Publisher:
                 self._on_published(ctx, message)
                 # Without regular pings, only TCP's acknowledgement shows that the connection works.
                 if self._config.qos == 0 and self._sessions[message.broker].reply_timeout_s:
-                    ctx.send(CLIENT, Flush(message.broker))
+                    ctx.send(self._active.client, Flush(message.broker))
             case Released(broker):
                 self._orphans.on_released(broker)
         self._publish(ctx)
@@ -117,9 +113,6 @@ class Publisher:
                 session.close(ctx)
         self._publish(ctx)
 
-    def queued_ids(self) -> Iterator[str]:
-        return self._queue.ids()
-
     def on_republish_timer(self, ctx: Context) -> None:
         self._waiting = False
         self._publish(ctx)
@@ -144,22 +137,24 @@ class Publisher:
         # Forgotten QoS 2 exchanges may use up the broker's quota, so release them before publishing.
         if self._orphans.possible_at(session.broker):
             if not self._has_in_flight(session.broker):
-                self._orphans.release(ctx, session.broker, window)
+                self._orphans.release(ctx, session, window)
             return
         if self._probing:
             window = 1
-        while len(self._queue.in_flight) < window:
+        while len(self._broker_of) < window:
             queued = self._take(ctx)
             if queued is None:
                 return
             entry = queued.item
             self._broker_of[entry.token] = session.broker
             qos, retain = self._config.qos, self._config.retain
-            ctx.send(CLIENT, Publish(session.broker, entry.token, entry.topic, entry.payload, qos, retain))
+            ctx.send(
+                session.client, Publish(session.broker, entry.token, entry.topic, entry.payload, qos, retain)
+            )
 
     def _take(self, ctx: Context) -> Queued[Entry] | None:
         """Take the next entry to publish, if there is one."""
-        return self._queue.take(Lane.READINGS)
+        return self._queue.take(*self._lanes)
 
     def _on_published(self, ctx: Context, message: Published) -> None:
         if self._broker_of.pop(message.token, None) is None:
@@ -186,7 +181,7 @@ class Publisher:
             doubled_s = min(2 * self._republish_s, self._config.unheard_retry_max_s)
             self._republish_s = max(self._config.unheard_retry_s, doubled_s)
         self._waiting = True
-        ctx.set_timer(REPUBLISH, self._republish_s)
+        ctx.set_timer(self.republish_timer, self._republish_s)
 
     def _switch_to(self, ctx: Context, index: int) -> None:
         """Switch brokers. The previous one may still acknowledge its messages in flight."""
@@ -196,7 +191,7 @@ class Publisher:
     def _abandon(self, ctx: Context, broker: str) -> None:
         """Requeue the messages in flight to a broker that is no longer in use."""
         if self._has_in_flight(broker):
-            ctx.send(CLIENT, Forget(broker))
+            ctx.send(self._active.client, Forget(broker))
             self._orphans.suspect(broker)
             self._requeue(broker)
 

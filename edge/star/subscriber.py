@@ -15,11 +15,13 @@ import msgspec
 from edge.events import Delivered, Discarded, MqttSubscribed
 from edge.mqtt.messages import (
     CLIENT,
+    URGENT_CLIENT,
     Acknowledge,
     Connected,
     Received,
     Subscribe,
     Subscribed,
+    topic_matches,
 )
 from edge.observation import Observation
 from edge.queues.deduplication import Receipts, SeenIds
@@ -50,6 +52,7 @@ Decode = Callable[[str, bytes, float, float], list[Observation]]
 class _Unacknowledged:
     """A received message, and how many of its observations are not durable yet."""
 
+    client: Address
     broker: str
     token: int | None
     remaining: int = 0
@@ -80,7 +83,7 @@ class Subscriber:
         if config.deliver_to:
             self._deliveries = DeliveryQueue(config.deliver_to, load=lambda item: item, may_drop_surplus=True)
 
-    def on_connected(self, ctx: Context, message: Connected) -> None:
+    def on_connected(self, ctx: Context, message: Connected, *, urgent: bool = False) -> None:
         """Subscribe on every connection, even if the broker has a session.
 
         A present session may have no subscriptions. A connection attempt creates an empty one if the broker
@@ -91,18 +94,21 @@ class Subscriber:
         messages only if the subscription is new (`Subscribe`). MQTT 3.1.1 sends them again; they are then
         recognised by their ids.
         """
-        for filter_ in dict.fromkeys(self._config.filters):
+        for filter_ in dict.fromkeys(self._config.urgent_filters if urgent else self._config.filters):
             request = Subscribe(message.broker, filter_, self._config.qos, self._config.identifier)
-            ctx.send(self._client, request)
+            ctx.send(URGENT_CLIENT if urgent else self._client, request)
 
-    def on_message(self, ctx: Context, message: Received | Kept | Busy | Subscribed) -> None:
+    def on_message(
+        self, ctx: Context, message: Received | Kept | Busy | Subscribed, *, urgent: bool = False
+    ) -> None:
+        """With `urgent`, the message has come over the connection for urgent readings."""
         match message:
             case Subscribed() if self._config.announce:
                 distinct_filters = list(dict.fromkeys(self._config.filters))
                 if message.filter == distinct_filters[-1]:  # the broker answers in order
                     ctx.emit(MqttSubscribed(message.broker))
             case Received():
-                self._on_received(ctx, message)
+                self._on_received(ctx, message, urgent=urgent)
             case Kept(id):
                 if self._deliveries:
                     self._deliveries.on_kept(ctx, id)
@@ -118,8 +124,13 @@ class Subscriber:
         if self._deliveries:
             self._deliveries.on_timer(ctx)
 
-    def _on_received(self, ctx: Context, message: Received) -> None:
-        pending = _Unacknowledged(message.broker, message.token)
+    def _on_received(self, ctx: Context, message: Received, *, urgent: bool) -> None:
+        pending = _Unacknowledged(URGENT_CLIENT if urgent else self._client, message.broker, message.token)
+        if not urgent and any(
+            topic_matches(filter_, message.topic) for filter_ in self._config.urgent_filters
+        ):
+            self._acknowledge_if_durable(ctx, pending)
+            return
         full = len(self._pending_acks) >= QOS0_PENDING_MAX or self._pending_bytes >= QOS0_PENDING_BYTES_MAX
         # A message without a token needs no acknowledgement, so withholding one cannot slow the broker down.
         must_drop = full and message.token is None
@@ -188,4 +199,4 @@ class Subscriber:
 
     def _acknowledge_if_durable(self, ctx: Context, pending: _Unacknowledged) -> None:
         if pending.token is not None and not pending.remaining:
-            ctx.send(self._client, Acknowledge(pending.broker, pending.token))
+            ctx.send(pending.client, Acknowledge(pending.broker, pending.token))

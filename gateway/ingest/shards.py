@@ -16,6 +16,8 @@ a dead gateway's session.
 Without a device list there is one wildcard shard, because MQTT has no filter for "all other devices". No
 other session may use a wildcard, even behind an access list: the broker would report a subscriber
 (`edge.star`) before a device's shard has subscribed, and the device's queued messages would be lost.
+
+Urgent kinds have one more shard, so that they do not wait behind pictures (`edge.star.node`).
 """
 
 from __future__ import annotations
@@ -34,6 +36,7 @@ from edge.queues.delivery_queue import RETRY_TIMER
 from edge.sink import BrokerState, Busy, Kept
 from edge.star.config import SubscribeConfig
 from edge.star.subscriber import Subscriber
+from edge.star.topics import topic_for
 from gateway.delivery.destinations.topics import paho_client
 from gateway.ingest.ignored import forward_ignored
 from gateway.ingest.precedence import FailureDetector, preference, shard_of
@@ -77,16 +80,21 @@ class ShardsConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """See `Decoder`."""
     identifier: int = 0
     """See `SubscribeConfig`."""
+    urgent_filters: tuple[str, ...] = ()
+    """The topics of the last shard, which all others ignore."""
+    kinds: tuple[str, ...] = ("+",)
+    """The kinds to subscribe to for each of `devices`."""
 
     @property
     def filters(self) -> tuple[tuple[str, ...], ...]:
         """The topic filters of each shard."""
+        urgent = (self.urgent_filters,) if self.urgent_filters else ()
         if not self.devices:
-            return (subscriptions(self.sources, self.extra_filters),)
+            return (subscriptions(self.sources, self.extra_filters), *urgent)
         by_shard: list[list[str]] = [[] for _ in range(self.shards)]
         for device in self.devices:
-            by_shard[shard_of(device, self.shards)].append(f"birdhouse/{device}/+")
-        return tuple(tuple(filters) for filters in by_shard)
+            by_shard[shard_of(device, self.shards)].extend(topic_for(device, kind) for kind in self.kinds)
+        return (*map(tuple, by_shard), *urgent)
 
 
 class Beat(Message, frozen=True, array_like=True, tag=1):
@@ -134,6 +142,7 @@ class Shard(Node):
             filters=config.filters[number],
             announce=config.report_broker,
             identifier=config.identifier,
+            urgent_filters=() if config.filters[number] == config.urgent_filters else config.urgent_filters,
         )
         decoder = Decoder(config.sources, config.own_topics)
         self._subscriber = Subscriber(subscribe, _client(number), decoder.by_topic, decoder.retained)

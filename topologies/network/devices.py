@@ -22,6 +22,7 @@ from topologies.spec.layout import PROFILE_OF_ROLE, SENSOR_BOARD, Layout, Place
 from topologies.spec.model import DeviceSettings, Spec
 from topologies.spec.profiles import device_profile, disk_profile
 from topologies.spec.tables.power import PowerSettings, RadioSettings
+from topologies.spec.urgent import urgent_kinds
 from underlay.clock import DeviceClock
 from underlay.network import Channel, Device, Link
 from underlay.power.device_usage import Drive
@@ -46,6 +47,13 @@ def build_devices(
         place.name: build_device(place, settings_of[place.name], boards.get(place.name))
         for place in layout.places
     }
+    urgent = urgent_kinds(spec)
+    for name, device in devices.items():
+        if device.sleep and urgent:
+            sleep = msgspec.structs.replace(
+                device.sleep, wake_on=tuple(sorted(urgent.union(device.sleep.wake_on)))
+            )
+            devices[name] = msgspec.structs.replace(device, sleep=sleep)
     radios = radio_uses(links, channels, lambda name, link: radio_name(link, devices[name].profile))
     without_figures = radios_without_figures(links, channels)
     with_signal: set[str] = set()

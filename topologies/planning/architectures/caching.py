@@ -166,6 +166,7 @@ class Planner:
             retry_s=options.retry_s,
             timeout_s=timeout_s,
             part_bytes=self._legs.part_bytes(device),
+            urgent_kinds=self._experiment.urgent_kinds,
         )
         return self._experiment.sleeping_node(device, partial(Sleeper, config))
 
@@ -193,6 +194,7 @@ class Planner:
                 head_max_age_s=feed.head_max_age_s,
                 gaps_s=self._gaps_s(source_of(name)),
                 part_bytes=self._legs.part_bytes(server_of(name)),
+                urgent_kinds=self._experiment.urgent_kinds,
             )
             for name, feed in self._feeds_by_server[device].items()
         }
@@ -235,6 +237,7 @@ class Planner:
             announced={name: feed.head_max_age_s or deadline_s for name, feed in announced.items()},
             standby=frozenset(name for name, feed in announced.items() if feed.standby),
             deadline_s=deadline_s,
+            urgent_kinds=self._experiment.urgent_kinds,
         )
 
 

@@ -91,6 +91,7 @@ class Legs:
         self._detours = routers_of(experiment.topology.network, experiment.detours)[1:]
         self._caches = caches
         self._devices = experiment.topology.roles
+        self._has_urgent = bool(experiment.urgent_kinds)
         self._subscribers = experiment.subscribers
         sensors = (sensor for device_sensors in experiment.sources.values() for sensor in device_sensors)
         largest_bytes = max(map(observation_bytes, sensors), default=0)
@@ -245,7 +246,8 @@ class Legs:
             # A request gets the time for all its repetitions.
             wait_s = WAIT_ACK_TIMEOUTS * tuning.ack_timeout_s * 2 ** max(0, tuning.max_retransmit - 3)
             small_parts = self._smallest_part_bytes < BLOCK_BYTES
-            in_parts = tuning.nstart > 1 or small_parts or bool(self._options.part_bytes)
+            # An urgent reading could not overtake an entry that is fetched whole.
+            in_parts = tuning.nstart > 1 or small_parts or bool(self._options.part_bytes) or self._has_urgent
             needs_blocks = all(hop.answer_bytes > _HEADER_BYTES + BLOCK_BYTES for hop in hops)
             self._by_hops[hops] = Timing(
                 tuning,

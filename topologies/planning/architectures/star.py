@@ -14,13 +14,12 @@ import msgspec
 
 from edge.mqtt.frames import TlsFrames, carries_publish
 from edge.mqtt.ignored_topics import REPORT_TOPIC
-from edge.mqtt.messages import CLIENT
+from edge.mqtt.messages import CLIENT, URGENT_CLIENT
 from edge.mqtt.model_broker import BrokerConfig
 from edge.mqtt.model_client import ModelClient
 from edge.mqtt.mosquitto import SinkSession, durable_mosquitto, mosquitto
 from edge.mqtt.packets import PORT
 from edge.mqtt.saved_sessions import SavedSession
-from edge.mqtt.session import SessionConfig
 from edge.sleeping.cycle import DutyCycle
 from edge.sleeping.star import SleepingStar
 from edge.star.config import StarConfig
@@ -33,7 +32,12 @@ from gateway.delivery.routing.targets import Topic
 from gateway.ingest.precedence import preference
 from gateway.observations.formats.source import MALFORMED_TOPICS, Source, subscriptions
 from topologies.planning.architectures import Deployment
-from topologies.planning.architectures.star_clients import Clients, identifier_of
+from topologies.planning.architectures.star_clients import (
+    Clients,
+    has_other_publishers,
+    identifier_of,
+    urgent_client_id,
+)
 from topologies.planning.experiment import Experiment
 from topologies.planning.gateways import sources_of
 from topologies.planning.sleep_state import keeps_connection
@@ -57,6 +61,7 @@ def deploy(experiment: Experiment) -> Deployment:
     certificates = RunCertificates() if experiment.spec.tls else None
     engine = partial(_tls_client, certificates) if certificates else paho_client
     client = BindingPlan(CLIENT, ModelClient, engine, PORT)
+    urgent_client = BindingPlan(URGENT_CLIENT, ModelClient, engine, PORT)
     clients = Clients(experiment, options, brokers)
     sources = sources_of(experiment.spec, live=experiment.unending)
     if clients.durable:
@@ -89,12 +94,13 @@ def deploy(experiment: Experiment) -> Deployment:
             node = experiment.node(partial(_gateway_client, config, (), "", live=False))
         else:
             node = experiment.node(partial(Star, config))
-        devices[device] = DevicePlan(nodes=(node,), bindings=(client,), programs=programs)
+        own_clients = (client, urgent_client) if config.urgent_session else (client,)
+        devices[device] = DevicePlan(nodes=(node,), bindings=own_clients, programs=programs)
     if experiment.has_several_sinks:
         from gateway.ingest.shards import shard_plan
 
         for sink in experiment.topology.sinks:
-            shards = _shards(experiment, options, brokers, sources, clients.session(sink))
+            shards = _shards(experiment, options, clients, sources, sink)
             devices[sink] = merge_plans(devices[sink], shard_plan(shards, engine))
     if options.retain:
         viewers = SubscribedViewers if options.viewers_stay_subscribed else StarViewers
@@ -128,14 +134,19 @@ def _saved_sessions(
         if config.subscribe:
             expiry_s = config.session.session_expiry_s
             yield SavedSession(device, device, config.subscribe.filters, options.qos, expiry_s)
+            if clients.urgent_filters:
+                yield SavedSession(
+                    urgent_client_id(device), device, clients.urgent_filters, options.qos, expiry_s
+                )
     if experiment.has_several_sinks:
         from gateway.ingest.shards import client_id_of
 
-        session = clients.session(experiment.topology.sink)
-        shards = _shards(experiment, options, experiment.brokers, sources, session)
+        shards = _shards(experiment, options, clients, sources, experiment.topology.sink)
         for shard, filters in enumerate(shards.filters):
             owner = preference(shard, sinks)[0]
-            yield SavedSession(client_id_of(shard), owner, filters, options.qos, session.session_expiry_s)
+            yield SavedSession(
+                client_id_of(shard), owner, filters, options.qos, shards.session.session_expiry_s
+            )
 
 
 def _durable_broker(
@@ -158,7 +169,11 @@ def _durable_broker(
         identifier=identifier_of(experiment),
         own_topics=_own_topics(experiment),
     )
-    return durable_mosquitto(clients.broker, (session,), certificates=certificates)
+    sessions: tuple[SinkSession, ...] = (session,)
+    if clients.urgent_filters:
+        client_id = "gateways-shard1" if experiment.has_several_sinks else urgent_client_id(client_id)
+        sessions += (msgspec.structs.replace(session, client_id=client_id, filters=clients.urgent_filters),)
+    return durable_mosquitto(clients.broker, sessions, certificates=certificates)
 
 
 def _extra_filters(experiment: Experiment) -> tuple[str, ...]:
@@ -194,11 +209,7 @@ def _gateway_client(config: StarConfig, sources: tuple[Source, ...], own_topics:
 
 
 def _shards(
-    experiment: Experiment,
-    options: StarOptions,
-    brokers: tuple[str, ...],
-    sources: tuple[Source, ...],
-    session: SessionConfig,
+    experiment: Experiment, options: StarOptions, clients: Clients, sources: tuple[Source, ...], sink: str
 ) -> ShardsConfig:
     """Configure how redundant gateways divide the MQTT subscriptions. Raises InputError.
 
@@ -212,15 +223,14 @@ def _shards(
             key="star.qos" if options.qos == 0 else "star.persistent",
             hint="set qos = 1 and persistent = true, or storage.gateways = 1",
         )
-    # Users of a live network and custom programs can publish under any device name.
-    devices = tuple(experiment.sources)
-    if experiment.unending or experiment.spec.program or sources:
-        devices = ()
+    session = clients.session(sink)
     share = experiment.timing.share(experiment.shards)
     return ShardsConfig(
         gateways=experiment.topology.sinks,
-        brokers=brokers,
-        devices=devices,
+        brokers=experiment.brokers,
+        devices=() if has_other_publishers(experiment) else tuple(experiment.sources),
+        kinds=clients.usual_kinds,
+        urgent_filters=clients.urgent_filters,
         shards=experiment.shards,
         beat_s=share.beat_s,
         timeout_s=share.timeout_s,

@@ -27,8 +27,10 @@ from edge.mqtt.model_broker import BrokerConfig
 from edge.mqtt.model_client import SILENCE_KEEPALIVES
 from edge.mqtt.mosquitto import NEVER_EXPIRES
 from edge.mqtt.session import SessionConfig
+from edge.queues.device_queue import READING_BYTES_MAX
 from edge.sleeping.cycle import SleepConfig
 from edge.star.config import PublishConfig, StarConfig, SubscribeConfig
+from edge.star.topics import FILTER, topic_for
 from topologies.network.nat import Barriers
 from topologies.planning.airtime import observation_bytes
 from topologies.planning.experiment import Experiment
@@ -85,6 +87,15 @@ def identifier_of(experiment: Experiment) -> int:
     return subscription_identifier(sources_of(experiment.spec, live=True))
 
 
+def has_other_publishers(experiment: Experiment) -> bool:
+    """Whether users or programs may publish, under any name of a device or kind."""
+    return bool(experiment.unending or experiment.spec.program or experiment.spec.gateway.source)
+
+
+def urgent_client_id(device: str) -> str:
+    return f"{device}.urgent"
+
+
 class Clients:
     """The settings of each client, and those of the broker that suit them."""
 
@@ -97,6 +108,16 @@ class Clients:
         network = experiment.topology.network
         self._barriers = Barriers(network)
         self._largest_bytes = _largest_bytes(experiment)
+        kinds = {sensor.kind for sensors in experiment.sources.values() for sensor in sensors}
+        self.urgent_filters: tuple[str, ...] = ()
+        """The subscriptions of a second connection."""
+        self.usual_kinds: tuple[str, ...] = ("+",)
+        """Those of the first. MQTT has no filter for "all but". Where other kinds may come, the wildcard
+        stays, and the first connection ignores its copies of urgent readings."""
+        if has_other_publishers(experiment) or kinds - experiment.urgent_kinds:
+            self.urgent_filters = tuple(topic_for("+", kind) for kind in sorted(experiment.urgent_kinds))
+        if self.urgent_filters and not has_other_publishers(experiment):
+            self.usual_kinds = tuple(sorted(kinds - experiment.urgent_kinds))
         subscribers = set(filter(experiment.subscribes, clients))
         self._paces = paces(
             network, clients, brokers, self._largest_bytes, subscribers, experiment.detours, experiment.slowed
@@ -138,14 +159,25 @@ class Clients:
         publish = self._publish(device) if device in experiment.sources else None
         subscribe = None
         if experiment.subscribes(device) and not uses_shards:
+            if filters == (FILTER,):
+                filters = tuple(topic_for("+", kind) for kind in self.usual_kinds)
             subscribe = SubscribeConfig(
                 qos=self._options.qos,
                 deliver_to=experiment.deliver_to(device),
                 filters=filters,
                 announce=experiment.unending,
                 identifier=identifier_of(experiment),
+                urgent_filters=self.urgent_filters,
             )
-        return StarConfig(self._brokers, publish=publish, subscribe=subscribe, session=self.session(device))
+        needs_second = bool(subscribe and self.urgent_filters) or self._overtakes_own_pictures(device)
+        return StarConfig(
+            self._brokers,
+            publish=publish,
+            subscribe=subscribe,
+            session=self.session(device),
+            urgent_kinds=experiment.urgent_kinds,
+            urgent_session=self._urgent_session(device) if needs_second else None,
+        )
 
     def session(self, device: str) -> SessionConfig:
         options = self._options
@@ -226,6 +258,27 @@ class Clients:
         linger_s = self._linger_s(device, round_trip_s=config.linger_s)
         return msgspec.structs.replace(config, timeout_s=timeout_s, byte_s=byte_s, linger_s=linger_s)
 
+    def _overtakes_own_pictures(self, device: str) -> bool:
+        """Whether a publisher needs a second connection. Among small messages, its queue's order suffices."""
+        experiment = self._experiment
+        has_urgent = any(
+            sensor.kind in experiment.urgent_kinds for sensor in experiment.sources.get(device, ())
+        )
+        return has_urgent and self._largest_bytes[device] > READING_BYTES_MAX
+
+    def _urgent_session(self, device: str) -> SessionConfig:
+        """It pings only to outlast a NAT. The first connection, or a missing reply, shows a failure."""
+        session = self.session(device)
+        reply_timeout_s = 0.0
+        if not self._experiment.subscribes(device):
+            reply_timeout_s = session.reply_timeout_s or SILENCE_KEEPALIVES * session.keepalive_s
+        return msgspec.structs.replace(
+            session,
+            client_id=urgent_client_id(device),
+            keepalive_s=_keepalive_s(session, NAT_PING_RATIO * self._nat_timeout_s(device)),
+            reply_timeout_s=reply_timeout_s,
+        )
+
     def _linger_s(self, device: str, round_trip_s: float) -> float:
         """How long a sleeper's network stays up after its last message is confirmed."""
         is_kept = keeps_connection(self._experiment, device)
@@ -302,7 +355,13 @@ class Clients:
             return session
         if options.standby and self._failover_s(device, session) > scale.deadline_s:
             return msgspec.structs.replace(session, keepalive_s=_keepalive_s(session, reaction_s))
-        return self._with_publisher_timers(device, session, scale.period_s)
+        period_s = scale.period_s
+        if self._overtakes_own_pictures(device):  # Urgent readings do not keep this connection alive.
+            sensors = self._experiment.sources[device]
+            period_s = min(
+                sensor.period_s for sensor in sensors if sensor.kind not in self._experiment.urgent_kinds
+            )
+        return self._with_publisher_timers(device, session, period_s)
 
     def _sink_keepalive_s(self, device: str) -> float:
         """As long as the deadline allows, unless a NAT would forget the connection.

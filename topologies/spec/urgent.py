@@ -1,0 +1,12 @@
+"""Which kinds of observation overtake pictures."""
+
+from __future__ import annotations
+
+from topologies.spec.model import Spec
+from topologies.spec.validation.sensor_rules import plain_name
+
+
+def urgent_kinds(spec: Spec) -> frozenset[str]:
+    """The kinds of the sensors with `urgent`, as their observations spell them."""
+    sensors = (sensor for sensor in spec.sensor if sensor.urgent and sensor.kind)
+    return frozenset(plain_name(sensor.kind) if sensor.file else sensor.kind for sensor in sensors)
