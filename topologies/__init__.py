@@ -23,7 +23,7 @@ The other modules are shared by several steps:
 
 - Where is a figure defined? Once, in `figures`. `summary.csv`, `[expect]`, tables and reference follow it.
 - What does a run store beside its trace? `manifest`, `workload`, `job_results`, `samples`.
-  What was due? `schedule`.
+  What was due? `schedule`. By when? `deadlines`.
 - What is each device taken to be? `cards`.
 - How are stored results opened? `results`, `comparison_index`, `study_folders`; several at once: `combining`.
 - What does a result show in a notebook? `notebook_view`.

@@ -11,6 +11,7 @@ from typing import Any, Literal
 import msgspec
 
 from topologies.cards import Cards
+from topologies.deadlines import Deadlines
 from topologies.rules import runs as rules
 from topologies.samples import SampleSource
 from topologies.workload import Rate, SensorWork, Transfer, Workload
@@ -277,6 +278,13 @@ class Manifest(msgspec.Struct, frozen=True):
     """The names of the spec's programs, and whether each has `ready`."""
     is_own_program: bool = False
     """Whether the architecture consists of the user's programs. False in older manifests."""
+    kind_deadlines_s: dict[str, float] = {}
+    """The deadlines that differ from `deadline_s`, by kind."""
+    urgent_kinds: tuple[str, ...] = ()
+
+    @property
+    def deadlines(self) -> Deadlines:
+        return Deadlines(self.deadline_s, self.kind_deadlines_s)
 
     @property
     def is_plain(self) -> bool:
@@ -317,7 +325,7 @@ class Manifest(msgspec.Struct, frozen=True):
         if late_max_ms is None or not self.has_sensors:
             return None
         late_s = round(float(late_max_ms) / 1e3, 6)
-        return late_s if late_s <= LATENESS_MAX_RATIO * self.deadline_s else None
+        return late_s if late_s <= LATENESS_MAX_RATIO * self.deadlines.shortest_s else None
 
     @property
     def is_unreliable(self) -> bool:

@@ -32,7 +32,7 @@ def mean_delay_s(architecture: str, loss_ratio: float) -> float:
         settings = {"links.radio.loss_ratio": loss_ratio}
         birdhouse.run(path, architecture, fabric="simulation", settings=settings, out=out, report=False)
         pairs = Pairs.of(TraceData.of(out), ["sink"])
-    return float(pairs.latencies_s.clip(max=pairs.deadline_s).mean())
+    return float(pairs.latencies_s.clip(max=pairs.deadlines_s.max()).mean())
 
 
 def main() -> None:

@@ -22,7 +22,8 @@ export class Comparison {
     // The panes lay out again for each new site object, and would lose the keyboard's focus.
     const siteText = JSON.stringify(comparison.site);
     if (siteText !== this.siteText) Object.assign(this, { siteText, site: comparison.site });
-    put(byId("comparison-deadline"), duration(comparison.deadline_s));
+    const own = Object.entries(comparison.kind_deadlines_s).map(([kind, seconds]) => `${kind} ${duration(seconds)}`);
+    put(byId("comparison-deadline"), [duration(comparison.deadline_s), ...own].join("; "));
     put(byId("comparison-served"), run.architecture);
     this.panes.show(this.site, this.frames.map((frame) => ({ ...frame, onTime: frame.on_time })));
   }

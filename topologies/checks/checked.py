@@ -12,6 +12,7 @@ from topologies.cards import CARDS_SHOWN, DeviceCard, assumption_sentences, card
 from topologies.checks.link_table import LinkGroup, link_lines
 from topologies.checks.location import location_sentences
 from topologies.checks.site_wording import ground_sentences, margin_sentences
+from topologies.deadlines import Deadlines
 from topologies.formats import link_count, run_span, run_time
 from topologies.notebook_view import Displayed, View
 from topologies.ratings import SitePlace
@@ -87,6 +88,8 @@ class Checked(Displayed, msgspec.Struct, frozen=True):
     """The start and the end of its measurement window."""
     deadline_s: float | None = None
     """The time within which an observation is on time."""
+    kind_deadlines_s: dict[str, float] = {}
+    """The deadlines that differ from `deadline_s`, by kind."""
     mininet_duration_s: float | None = None
     """The length on Mininet. It differs only if the spec has no `duration_s`, and is None if it needs one."""
     sensor_data: tuple[str, ...] = ()
@@ -181,7 +184,7 @@ def _length_lines(checked: Checked) -> list[str]:
         return []
     lines = [
         f"{run_time(checked.duration_s)}, measured from {run_span(*checked.counted_s)}; "
-        f"deadline {run_time(checked.deadline_s)}"
+        f"deadline {Deadlines(checked.deadline_s, checked.kind_deadlines_s).text()}"
     ]
     if checked.mininet_duration_s is None:
         lines.append("on Mininet, this spec needs duration_s")

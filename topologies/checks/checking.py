@@ -92,6 +92,7 @@ def check_spec(
         duration_s=loaded.duration_s,
         counted_s=loaded.counted_s,
         deadline_s=None if loaded.is_plain else loaded.deadline_s,
+        kind_deadlines_s=loaded.deadlines.by_kind_s,
         own_figures=loaded.own_figures,
         mininet_duration_s=_mininet_duration_s(loaded, source, settings),
     )

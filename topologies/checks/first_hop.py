@@ -63,11 +63,11 @@ def first_hops(experiment: Experiment) -> dict[str, FirstHop]:
 def airtime(experiment: Experiment) -> Iterator[Diagnostic]:
     """Report the most serious problem of each sensor: overload, a missed deadline, or extra frames."""
     rates = sent_rates(experiment)
-    deadline_s = experiment.spec.deadline_s
     fixed = set(fixed_header_sources(experiment))
     for device, hop in first_hops(experiment).items():
         for sensor, rate in rates[device]:
             size = _packet_bytes(sensor, device, fixed_header=device in fixed)
+            deadline_s = experiment.spec.deadlines.of(sensor.kind)
             diagnostic = _too_slow(hop, sensor, rate, deadline_s) or _extra_frames(hop, sensor, size)
             if diagnostic:
                 yield replace(diagnostic, subjects=(hop.name,))

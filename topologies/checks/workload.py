@@ -66,7 +66,7 @@ def _busy_ratio(sensor: SensorConfig, spec: Spec) -> float:
         return 1.0
     days = sensor.daylight.daylight(sensor.start_s, min(sensor.stop_s, sensor.start_s + spec.duration_s))
     day_s = max((down_s - up_s for up_s, down_s in days), default=0.0)
-    return day_s / min(DAY_S, day_s + spec.deadline_s)
+    return day_s / min(DAY_S, day_s + spec.deadlines.of(sensor.kind))
 
 
 def _is_discarded(experiment: Experiment, sensor: SensorConfig) -> bool:
@@ -78,7 +78,7 @@ def sleep_delays(experiment: Experiment) -> Iterator[Diagnostic]:
 
     The first observation of a batch waits longest. Random and daytime sensors may not shorten its wait.
     """
-    deadline_s = experiment.spec.deadline_s
+    deadlines = experiment.spec.deadlines
     for device, sleep in experiment.sleep.items():
         device_sensors = experiment.sources.get(device)
         if not device_sensors:
@@ -90,9 +90,12 @@ def sleep_delays(experiment: Experiment) -> Iterator[Diagnostic]:
         filled_s = round(batch_period_s(steady, sleep.batch) - batch_period_s(steady, 1), 6)
         waking = [sensor for sensor in steady if sensor.kind in sleep.wake_on]
         queued = [sensor for sensor in device_sensors if sensor.kind not in sleep.wake_on]
-        wait_s = sleep.connect_s
-        if not all(any(is_read_with(sensor, other) for other in waking) for sensor in queued):
-            wait_s += min(filled_s, sleep.interval_s or inf, *(sensor.period_s for sensor in waking))
+        queued_s = min(filled_s, sleep.interval_s or inf, *(sensor.period_s for sensor in waking))
+        waits = [(sleep.connect_s, deadlines.of(sensor.kind)) for sensor in device_sensors]
+        for sensor in queued:
+            if not any(is_read_with(sensor, other) for other in waking):
+                waits.append((sleep.connect_s + queued_s, deadlines.of(sensor.kind)))
+        wait_s, deadline_s = max(waits, key=lambda wait: wait[0] - wait[1])
         if wait_s > deadline_s:
             message = f"observations wait up to {seconds(wait_s)} for a connection"
             power = experiment.topology.network.device(device).power

@@ -80,6 +80,7 @@ def why(folder: Path, subject: str | None = None, *, test: bool = False, trust: 
         answer="",
         window_s=(manifest.warmup_s, manifest.stop_s),
         deadline_s=manifest.deadline_s,
+        kind_deadlines_s=manifest.kind_deadlines_s,
         fates=Fates.sum(by_kind.values()),
         by_kind=by_kind,
         reasons=reasons(misses),

@@ -7,6 +7,7 @@ from itertools import zip_longest
 
 import msgspec
 
+from topologies.deadlines import Deadlines
 from topologies.explaining.replay_commands import of_reason, replay_command, truth_command
 from topologies.formats import percent, run_span, run_time
 from topologies.metrics.failures.bad_sensors import WrongReadings
@@ -43,6 +44,8 @@ class Why(Displayed, msgspec.Struct, frozen=True, kw_only=True):
     window_s: tuple[float, float]
     """The measurement window."""
     deadline_s: float
+    kind_deadlines_s: dict[str, float] = {}
+    """The deadlines that differ from `deadline_s`, by kind."""
     fates: Fates
     by_kind: dict[str, Fates] = {}
     reasons: tuple[Reason, ...] = ()
@@ -96,7 +99,9 @@ class Why(Displayed, msgspec.Struct, frozen=True, kw_only=True):
 
     def _sections(self, most: int) -> dict[str, list[str]]:
         """The lines under each heading that has any."""
-        deliveries_heading = f"Deliveries (deadline {run_time(self.deadline_s)})"
+        deliveries_heading = (
+            f"Deliveries (deadline {Deadlines(self.deadline_s, self.kind_deadlines_s).text()})"
+        )
         kinds = self.by_kind or {"all": self.fates}
         repeats = [
             f"without {repeat.without}: {_change(self.repeats[0], repeat)}" for repeat in self.repeats[1:]

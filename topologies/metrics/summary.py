@@ -15,6 +15,7 @@ import msgspec
 from msgspec.structs import replace
 
 from topologies import figures
+from topologies.deadlines import Deadlines
 from topologies.formats import csv_text
 from topologies.manifest import Manifest, Validity
 from topologies.metrics import incidents, program_exits
@@ -87,6 +88,12 @@ class Run(msgspec.Struct, frozen=True, kw_only=True):
     has_sensors: bool = True
     tolerated_lateness_s: float | None = None
     """How late the machine was at worst, if the run is invalid but still counts."""
+    kind_deadlines_s: dict[str, float] = {}
+    """The deadlines that differ from `deadline_s`, by kind."""
+
+    @property
+    def deadlines(self) -> Deadlines:
+        return Deadlines(self.deadline_s, self.kind_deadlines_s)
 
     @property
     def is_unreliable(self) -> bool:
@@ -534,6 +541,7 @@ def _run(manifest: Manifest) -> Run:
         warmup_s=manifest.warmup_s,
         stop_s=manifest.stop_s,
         deadline_s=manifest.deadline_s,
+        kind_deadlines_s=manifest.kind_deadlines_s,
         set_aside=manifest.set_aside,
         dilation=manifest.dilation,
         has_sensors=manifest.has_sensors,

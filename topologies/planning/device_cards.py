@@ -151,7 +151,7 @@ class _FactReader:
         return _fact(topic, text, key, is_stated=is_stated, decides=decides)
 
     def _is_slow(self, start_s: float) -> bool:
-        return start_s >= _DECIDING_RATIO * self._experiment.spec.deadline_s
+        return start_s >= _DECIDING_RATIO * self._experiment.spec.deadlines.shortest_s
 
     def _adds_to_stated_sleep(self, device: Device, drain_ma: float) -> bool:
         """Whether a drain matters beside the user's sleep current, which may have been meant as the total."""

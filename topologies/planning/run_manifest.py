@@ -53,6 +53,8 @@ def manifest_of(experiment: Experiment, chosen: FabricChoice, validity: Emulatio
         warmup_s=warmup_s,
         stop_s=stop_s,
         deadline_s=spec.deadline_s,
+        kind_deadlines_s=spec.deadlines.by_kind_s,
+        urgent_kinds=tuple(sorted(experiment.urgent_kinds)),
         subscribers=spec.subscribers,
         sink="" if spec.is_plain else topology.sink,
         storage=spec.storage.kind,

@@ -246,19 +246,28 @@ class _Table:
         self.groups = architectures(summaries)
         self._judged = all(summary.run.validity != "invalid" for summary in summaries)
         """Whether the best cells are marked. An INVALID run rules that out."""
-        deadlines_s = {summary.run.deadline_s for summary in summaries}
-        self._deadline = exact_seconds(min(deadlines_s)) if len(deadlines_s) == 1 else "the deadline"
 
     def section(self, part: str, defined: Iterable[Figure]) -> list[Line]:
         """The rows of those figures that have a label, and whose condition holds."""
         rows = []
         for figure in self._shown(defined):
-            label = figure.label.format(deadline=self._deadline, kind=figure.kind)
+            label = figure.label.format(deadline=self._deadline(figure), kind=figure.kind)
             better = figure.better
             if figure.path.startswith("traffic.") and any(map(is_too_short_for_traffic, self.summaries)):
                 better = None
             rows += self._row(part, label, figure.of, figure.unit, better, figure.name)
         return rows
+
+    def _deadline(self, figure: Figure) -> str:
+        """The deadline that a figure refers to, if it is the same for all its runs and kinds."""
+        deadlines_s = set()
+        for summary in self.summaries:
+            deadlines = summary.run.deadlines
+            if figure.kind or figure.path.startswith("age."):
+                deadlines_s.add(deadlines.of(figure.kind))
+            else:
+                deadlines_s |= {deadlines.shortest_s, deadlines.longest_s}
+        return exact_seconds(min(deadlines_s)) if len(deadlines_s) == 1 else "the deadline"
 
     def reception(self) -> list[Line]:
         rows: list[Line] = []

@@ -16,6 +16,7 @@ from edge.sensors.invented import Curve, Quantity
 from gateway.delivery.routing.config import Routing
 from gateway.meaning import unit_name
 from gateway.tables.options import TableOptions
+from topologies.deadlines import Deadlines
 from topologies.rules import check_codes
 from topologies.spec.architectures.program import PROGRAM
 from topologies.spec.named_shapes import NetworkFile, Plain
@@ -300,6 +301,8 @@ class SensorSettings(Table, frozen=True, kw_only=True):
     """Replaces the data with this many random bytes, which jobs and routes cannot read as a value."""
     trigger: Literal["timer", "motion"] = "timer"
     """With `motion`, observations come at random times (a Poisson process), on average every `period_s`."""
+    deadline_s: PositiveSeconds | None = None
+    """The deadline of this kind, in place of the run's. It may be shorter or longer."""
     urgent: bool = False
     """Whether this kind overtakes pictures, and outlasts them in a full queue. For up to 1,400 bytes."""
     daylight_only: bool = False
@@ -440,9 +443,9 @@ class Spec(_OptionTables, frozen=True, kw_only=True):
     A run that is too short for the default gets a shorter one, and one with `tls` a longer one."""
     deadline_s: PositiveSeconds = 60.0
     """An observation is on time if it arrives within this time of being due, even if it is generated later.
-    The default is at most half of the run, or `cooldown_s` if that is set."""
+    The default is at most half of the run, or `cooldown_s` if that is set. A sensor may have its own."""
     cooldown_s: Seconds | None = None
-    """Final period without new observations. Its default and minimum is `deadline_s`.
+    """Final period without new observations. Its default and minimum is the longest deadline.
     A job without `at_s` adds its own time to the default (docs/data/jobs.md)."""
     subscribers: Literal["storage", "all"] = "storage"
     """Who must receive every observation: the sink (`storage`), or the sink and all birdhouses (`all`)."""
@@ -550,17 +553,28 @@ class Spec(_OptionTables, frozen=True, kw_only=True):
         return ""
 
     @property
+    def deadlines(self) -> Deadlines:
+        """The deadline of each kind."""
+        by_kind_s = {
+            sensor.kind: sensor.deadline_s
+            for sensor in self.sensor
+            if sensor.deadline_s and sensor.deadline_s != self.deadline_s
+        }
+        return Deadlines(self.deadline_s, by_kind_s)
+
+    @property
     def effective_cooldown_s(self) -> float:
-        """`cooldown_s`, or else the deadline plus the time for the jobs that start after it."""
+        """`cooldown_s`, or else the longest deadline plus the time for the jobs that start after it."""
         if self.cooldown_s is not None:
             return self.cooldown_s
         has_final_job = any(job.at_s is None for job in self.job)
+        deadline_s = self.deadlines.longest_s
         if not has_final_job:
-            return self.deadline_s
-        window_s = max(0.0, self.duration_s - self.warmup_s - self.deadline_s)
+            return deadline_s
+        window_s = max(0.0, self.duration_s - self.warmup_s - deadline_s)
         # This ignores the faults, so that a job has the same input with and without them.
-        job_s = max(_JOB_S, self.deadline_s / 2)
-        return self.deadline_s + min(job_s, window_s / 2)
+        job_s = max(_JOB_S, deadline_s / 2)
+        return deadline_s + min(job_s, window_s / 2)
 
     @property
     def counted_s(self) -> tuple[float, float]:
@@ -579,7 +593,7 @@ class Spec(_OptionTables, frozen=True, kw_only=True):
         if job.at_s is not None:
             return job.at_s
         cooldown_s = self.effective_cooldown_s
-        spare_s = cooldown_s - self.deadline_s
+        spare_s = cooldown_s - self.deadlines.longest_s
         if spare_s < _JOB_S_MIN:
             return self.duration_s - cooldown_s / 3
         return self.duration_s - JOB_TIME_RATIO * spare_s

@@ -26,5 +26,5 @@ def sensor_order(spec: Spec) -> list[int]:
 def _sensor_key(sensor: SensorSettings) -> tuple[float, int, bytes, str]:
     """The sort key of a sensor. It omits the file's folder, because storing a spec can rewrite its paths."""
     rank = _KIND_RANKS.get(sensor.kind, len(_KIND_RANKS))
-    rest = content(msgspec.structs.replace(sensor, file=None))
+    rest = content(msgspec.structs.replace(sensor, deadline_s=None, file=None))
     return sensor.period_s, rank, rest, PurePath(sensor.file or "").name

@@ -53,3 +53,5 @@ class LiveComparison(msgspec.Struct):
     deadline_s: float
     site: PaneSite
     frames: list[PaneFrame]
+    kind_deadlines_s: dict[str, float] = {}
+    """The deadlines that differ from `deadline_s`, by kind."""

@@ -344,7 +344,7 @@ ADDITIONS = {
         _options(
             star=({"qos": 2}, {"standby": True}, {"durable_queue": True}, {"durable_broker": True}),
             caching=({"part_bytes": 256}, {"caches": "relays"}, {"observe": False}, {"durable_log": True}),
-            gossip=({"pictures": "everywhere"}, {"eager_max": 2}),
+            gossip=({"pictures": "on-demand"}, {"eager_max": 2}),
             unconfirmed=({"spread_s": 0.4},),
         ),
         needs=("star", "caching", "gossip", "unconfirmed"),
@@ -353,6 +353,11 @@ ADDITIONS = {
     "events": Feature(_sensor(3, kind="humidity", trigger="motion", devices=["cam2", "cam4"])),
     "replayed-file": Feature(_sensor(2.3, file=str(INPUTS / "nursery.csv"), devices="cam3")),
     "own-quantity": Feature(_sensor(2, kind="water_level", unit="cm", range=[-20, 340], devices="cam2")),
+    "own-deadline": Feature(
+        lambda draw: _sensor(
+            1.7, kind="alarm", payload_bytes=20, devices="cam2", deadline_s=2 * draw.period_s
+        )(draw)
+    ),
     "on-off": Feature(_sensor(1, kind="running", curve="on-off", devices="cam4")),
     "counter": Feature(_sensor(2, kind="parts", curve="counter", range=[0, 2400], devices=["cam2", "cam4"])),
     "small-tcp": Feature({"tcp": {"segment_bytes": 200, "window_segments": 2}}),

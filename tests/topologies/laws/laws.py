@@ -138,6 +138,14 @@ def each_window_of_the_chart_is_a_plain_count(case, runs):
         for source, observations in schedule["due"].items()
         for number, (t_s, _) in enumerate(observations)
     }
+    own_s = {
+        sensor["kind"]: sensor["deadline_s"] for sensor in case.spec()["sensor"] if "deadline_s" in sensor
+    }
+    deadlines_s = {
+        (source, number): own_s.get(kind, run.manifest.deadline_s)
+        for source, observations in schedule["due"].items()
+        for number, (_, kind) in enumerate(observations)
+    }
     cams = case.named(CAMS)
     receivers = ["sink", *cams] if case.has("all-subscribe") else ["sink"]
     arrived_s = {}
@@ -156,7 +164,7 @@ def each_window_of_the_chart_is_a_plain_count(case, runs):
         from_s = until_s - counted_s
         assert start_s - 1e-6 <= from_s <= window.start_s + 1e-6
         on_time = [
-            arrived_s.get((f"{source}:{number}", receiver), inf) - t_s <= run.manifest.deadline_s
+            arrived_s.get((f"{source}:{number}", receiver), inf) - t_s <= deadlines_s[source, number]
             for (source, number), t_s in due_s.items()
             for receiver in receivers
             if from_s <= t_s < until_s and receiver != source
@@ -294,7 +302,7 @@ def blame_is_never_later(case, runs):
     run = runs.of(case.spec())
     for miss in run.misses:
         if miss.fate in ("late", "under_way"):
-            latest_s = min(miss.arrived_s, miss.due_s + run.manifest.deadline_s)
+            latest_s = min(miss.arrived_s, miss.due_s + run.manifest.deadlines.of(miss.kind))
             assert all(fault.start_s <= latest_s for fault in faults_of(miss.finding)), miss
 
 

@@ -34,4 +34,5 @@ SAMPLE = (
     "minutes offload spokes cellular sleep nat link-down",
     "quarter-hours offload tree wifi work-by-kind actuator-behind-nat crash",
     "seconds star tree wifi photographs packet-queue degrade",
+    "seconds star tree wifi own-deadline paxos crash link-down",
 )

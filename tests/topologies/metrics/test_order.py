@@ -16,6 +16,12 @@ def test_an_observation_counts_if_a_later_one_of_another_device_arrived_first(ro
     rows.sort()
     generated = [GeneratedObservation(t_s, source, "kind", 1) for t_s, source, _ in rows]
     arrived_s = np.array([arrived for *_, arrived in rows], float).reshape(-1, 1)
-    pairs = Pairs(generated, ["sink"], np.array([sample.t_s for sample in generated], float), arrived_s, 1.0)
+    pairs = Pairs(
+        generated,
+        ["sink"],
+        np.array([sample.t_s for sample in generated], float),
+        arrived_s,
+        np.ones(len(rows)),
+    )
     overtaken = [any(b[0] > a[0] and b[1] != a[1] and b[2] < a[2] < inf for b in rows) for a in rows]
     assert reordered_across(pairs) == sum(overtaken)

@@ -83,7 +83,7 @@ def _degrades(spec: Spec, topology: Topology, spans: Sequence[Span]) -> Iterator
             blocked_s = max((_duty_cycle_debt_s(old, new) for old, new in slowed), default=0.0)
             cause = "the duty cycle's charge for airtime during the fault"
             hint = "Use a milder fault, or use link-down."
-        if blocked_s > spec.deadline_s:
+        if blocked_s > spec.deadlines.shortest_s:
             message = f"{cause} can block the link for {blocked_s:,.0f} s afterwards"
             yield rules.FAULT_BACKLOG(message, hint, key=span.key)
 

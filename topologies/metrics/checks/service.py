@@ -67,8 +67,8 @@ def stale(trace: TraceData, blame: Blame) -> Check:
 def gaps_of(analysis: DeliveryAnalysis, victims: Collection[str]) -> list[Gap]:
     """The periods in which a source or storage was unavailable, longest first.
 
-    A source's gap is `too_long` if its first and last missed observations were due more than a deadline
-    apart.
+    A source's gap is `too_long` if its last missed observation was due after the deadline of an earlier
+    one. A stall of storage is judged by the shortest deadline.
     """
     gaps = [*_source_gaps(analysis, victims), *_storage_gaps(analysis)]
     return sorted(gaps, key=lambda gap: gap.end_s - gap.start_s, reverse=True)
@@ -78,6 +78,7 @@ def _source_gaps(analysis: DeliveryAnalysis, victims: Collection[str]) -> Iterat
     """The gaps of all sources except the victims of `--kill`."""
     accounts = analysis.accounts
     manifest = analysis.trace.manifest
+    deadlines = manifest.deadlines
     misses: defaultdict[str, list[Miss]] = defaultdict(list)
     for miss in accounts.misses:
         if miss.receiver in ("", manifest.sink) and miss.id not in accounts.sleep.only_slept:
@@ -90,18 +91,19 @@ def _source_gaps(analysis: DeliveryAnalysis, victims: Collection[str]) -> Iterat
             inside = []
             while remaining and remaining[0].due_s < end_s:
                 inside.append(remaining.popleft())
-            too_long = bool(inside) and inside[-1].due_s - inside[0].due_s > manifest.deadline_s
+            too_long = any(inside[-1].due_s - miss.due_s > deadlines.of(miss.kind) for miss in inside)
             yield Gap(source, start_s, end_s, too_long, labels(ranked_faults(inside)))
 
 
 def _storage_gaps(analysis: DeliveryAnalysis) -> Iterator[Gap]:
     manifest = analysis.trace.manifest
+    deadline_s = manifest.deadlines.shortest_s
     for stall_start_s, stall_end_s in analysis.stalls.periods:
         for start_s, end_s in within([(stall_start_s, stall_end_s)], manifest.warmup_s, manifest.stop_s):
             # Count a stall up to one deadline past the measurement window. Every run lasts that long,
             # whatever its cool-down.
-            counted_end_s = min(stall_end_s, manifest.stop_s + manifest.deadline_s)
-            too_long = counted_end_s - stall_start_s > manifest.deadline_s
+            counted_end_s = min(stall_end_s, manifest.stop_s + deadline_s)
+            too_long = counted_end_s - stall_start_s > deadline_s
             faults = faults_of(analysis.storage.of_stall(stall_start_s, stall_end_s))
             yield Gap(STORAGE, start_s, end_s, too_long, labels(faults))
 
@@ -139,7 +141,7 @@ def unavailable(gaps: Sequence[Gap], accounts: Accounts, victims: Collection[str
             f"of the measured {run_time(counted_s)}"
         )
         if too_long and not mostly_down:
-            sentence += f", in periods over the deadline of {manifest.deadline_s:g} s"
+            sentence += f", in periods over the deadline of {manifest.deadlines.shortest_s:g} s"
         sentence += "."
     else:
         sentence = "Nothing was unavailable."
@@ -332,7 +334,7 @@ def _sample_of(misses: Sequence[Miss], trace: TraceData) -> tuple[Evidence, ...]
     step = ceil(len(misses) / EVIDENCE_MAX)
     sample = []
     for miss in misses[::step]:
-        end_s = round(miss.due_s + trace.manifest.deadline_s, 6)
+        end_s = round(miss.due_s + trace.manifest.deadlines.of(miss.kind), 6)
         sample.append(
             Evidence(miss.id, miss.due_s, end_s, describe(miss, trace), labels(faults_of(miss.finding)))
         )

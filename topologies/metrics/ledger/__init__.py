@@ -11,6 +11,7 @@ summary stores.
 - Why did a pair never arrive? `undelivered`. Is it lost or still held, and where? `loss_location`.
 - What made it late? `journeys` weighs the claims of the network (`obstacles`) and of the protocol
   (`architectures`). `sleep` adds a sleeper's wait, and `flows` has the source's other observations.
+- Did it wait behind pictures? `pictures_ahead`.
 - Which outage blocked it? `blockages`. Which hop lost its frames, and why? `frame_loss`.
 - Was a gateway down when the others missed its frame? `gateway_outages`.
 - Which route replaced a broken one? `detours`. Was it that detour which held the pair up? `rerouting`.

@@ -20,6 +20,7 @@ from topologies.metrics.ledger.hints import with_options
 from topologies.metrics.ledger.journeys import Journeys
 from topologies.metrics.ledger.machine import unless_paused
 from topologies.metrics.ledger.outage_index import OutageIndex, stops
+from topologies.metrics.ledger.pictures_ahead import PicturesAhead
 from topologies.metrics.ledger.reachability import Reachability
 from topologies.metrics.ledger.rerouting import Rerouting
 from topologies.metrics.ledger.resources import Resource, Resources
@@ -81,6 +82,7 @@ class Accounts:
         self.journeys = Journeys(trace, self.routes)
         self._undelivered = Undelivered(self.journeys)
         self._rerouting = Rerouting(self.journeys)
+        self._pictures_ahead = PicturesAhead(self.journeys)
         self.sleep = SleepCauses(self.journeys)
         # Every pair starts as on time. `_misses` overwrites the fates of the others in this array.
         made_fates = np.where(np.isnan(pairs.arrived_s), OWN, _ON_TIME).astype(np.int8)
@@ -193,13 +195,15 @@ class Accounts:
             return
         ids = list(self.trace.counted.made)
         flows = Flows(pairs)
+        deadlines = self.trace.manifest.deadlines
         hinted = cache(partial(with_options, self.journeys.architecture))
         arrivals_s = pairs.arrived_s[rows, columns].tolist()
         for row, column, arrived_s in zip(rows.tolist(), columns.tolist(), arrivals_s, strict=True):
             made_s, source, kind, size_bytes = pairs.made[row]
             receiver = pairs.subscribers[column]
+            flow = flows.of(source, column)
             case = Case(
-                ids[row], source, kind, size_bytes, receiver, made_s, arrived_s, flows.of(source, column)
+                ids[row], source, kind, size_bytes, receiver, made_s, arrived_s, flow, deadlines.of(kind)
             )
             fate, finding, place = self._outcome(case)
             fates[row, column] = FATES.index(fate)
@@ -213,7 +217,7 @@ class Accounts:
         within the measurement window: the erasure stays the cause, because it needs a different remedy.
         """
         fate, finding, place = self.sleep.outcome(case, self._fate)
-        expired_s = case.made_s + self.journeys.deadline_s
+        expired_s = case.made_s + case.deadline_s
         # A flow that is never on time would have missed this deadline without a pause, too.
         if case.flow.ever_on_time and fate != "no_path":
             finding = unless_paused(finding, (case.made_s, expired_s), self.trace.manifest.verdict.pauses)
@@ -229,8 +233,12 @@ class Accounts:
 
     def _fate(self, case: Case) -> Outcome:
         if case.arrived_s < inf:
-            return "late", self.journeys.held_back(case), ""
-        return self._undelivered.outcome(case)
+            fate, finding, place = "late", self.journeys.held_back(case), ""
+        else:
+            fate, finding, place = self._undelivered.outcome(case)
+        if fate in ("late", "under_way"):
+            finding = self._pictures_ahead.refined(case, finding)
+        return fate, finding, place
 
     def _why_not_made(self, source: str, due_s: float) -> Finding:
         """Why an observation was not generated: an outage, a saturated processor or a slow clock.

@@ -380,8 +380,7 @@ class Backlogs:
         )
         for backlog, sample in self._rises(waits, partial(self._lead_s, waits)):
             findings = [
-                self._storage.of_wait(self._pairs.made[wait.row].source, wait.start_s, wait.end_s)
-                for wait in sample
+                self._storage.of_wait(self._pairs.made[wait.row], wait.start_s, wait.end_s) for wait in sample
             ]
             yield backlog._replace(finding=main_finding(Counter(findings)))
 
@@ -509,4 +508,5 @@ class Backlogs:
         receiver = self._pairs.subscribers[column]
         arrived_s = float(self._pairs.arrived_s[row, column])
         flow = self._flows.of(source, column)
-        return Case(self._ids[row], source, kind, size_bytes, receiver, made_s, arrived_s, flow)
+        deadline_s = self._manifest.deadlines.of(kind)
+        return Case(self._ids[row], source, kind, size_bytes, receiver, made_s, arrived_s, flow, deadline_s)

@@ -40,7 +40,7 @@ from underlay.support.intervals import Period, gaps, length, union, within
 _QUEUEING = (
     *("link", "channel", "duty-cycle", "processor", "disk", "worker", "rate-limit", "paced"),
     *("collisions", "busy-channel", "hidden-terminals"),
-    *("window", "tcp-window", "windows", "round-trips", "spool", "write-window"),
+    *("window", "tcp-window", "windows", "round-trips", "spool", "write-window", "behind-pictures"),
     *("link-queue", "receive-buffer", "queue-full", "broker-queue", "evicted"),
 )
 """The causes that a backlog can bring about."""
@@ -85,6 +85,7 @@ class Blame:
     def __init__(self, accounts: Accounts, pairs: Pairs) -> None:
         self._accounts = accounts
         self._pairs = pairs
+        self._deadlines = accounts.trace.manifest.deadlines
         self._routes = accounts.routes
         self._architecture = accounts.journeys.architecture
         self._flows = Flows(pairs)
@@ -159,7 +160,7 @@ class Blame:
     def _chance(self, miss: Miss) -> Period:
         """When a pair could have travelled: until its deadline, or at one moment if it is sent only once."""
         if self._architecture.answered and (self._architecture.retries or miss.fate != "lost"):
-            return miss.due_s, miss.due_s + self._pairs.deadline_s
+            return miss.due_s, miss.due_s + self._deadlines.of(miss.kind)
         drops = self._accounts.trace.copies.drops.get(miss.id, ())
         sent_s = min((drop.t_s for drop in drops), default=miss.due_s)
         return sent_s, sent_s
@@ -171,11 +172,11 @@ class Blame:
             return False
         outage = backlog.outage
         if is_queueing and in_overload:
-            return outage.start_s < miss.due_s + self._pairs.deadline_s
+            return outage.start_s < miss.due_s + self._deadlines.of(miss.kind)
         # Another flow's backlog moves only after the repair, so it cannot delay this flow before.
         is_own = (miss.source, miss.receiver) in backlog.flows
         since_s = outage.start_s if is_own else outage.until(inf)
-        return since_s - self._pairs.deadline_s < miss.due_s < backlog.drained_s
+        return since_s - self._deadlines.of(miss.kind) < miss.due_s < backlog.drained_s
 
     def _accounting_for(self, outages: Sequence[Outage], key: _FlowKey) -> list[Outage]:
         """Those of some outages that would have built up their joint backlog alone.
@@ -217,9 +218,10 @@ class Blame:
 
     def _find_overloads(self, key: _FlowKey) -> list[Period]:
         """The times of outages and their backlogs in which a flow may have been behind anyway."""
-        flow, deadline_s = self._flow(key), self._pairs.deadline_s
+        flow = self._flow(key)
         if not flow.made_s:
             return []
+        deadline_s = max(flow.deadlines_s)
         backlogs = union((ahead.outage.start_s, ahead.drained_s) for ahead in self._backlogs_ahead(key))
         periods = [*self._outage_periods(key), *backlogs]
         disturbed = union((start_s - deadline_s, end_s) for start_s, end_s in periods)
@@ -282,8 +284,7 @@ class Blame:
         """When a flow had caught up: from the outage until then, some delayed pair was always waiting."""
         flow = self._flow(key)
         start_s, end_s = outage.start_s, outage.until(inf)
-        deadline_s = self._pairs.deadline_s
-        delayed_s = max(SHARE_MIN * deadline_s, _SLOWER_FACTOR * flow.latency_before_s(start_s))
+        slower_s = _SLOWER_FACTOR * flow.latency_before_s(start_s)
         route = self._usual_route(key)
         is_blocked = self._leaves_no_way(route.legs, outage)
         drained_s = end_s
@@ -295,7 +296,7 @@ class Blame:
             miss = self._misses_by_due.get((key, made_s))
             if miss and not _waits_behind(miss, outage, is_blocked=is_blocked):
                 continue
-            if miss or arrived_s - made_s >= delayed_s:
+            if miss or arrived_s - made_s >= max(SHARE_MIN * flow.deadlines_s[index], slower_s):
                 drained_s = max(drained_s, arrived_s)
         return drained_s
 
@@ -332,7 +333,9 @@ class Blame:
             for receiver in self._pairs.subscribers:
                 if receiver != source:
                     flow = self._flow((source, receiver))
-                    cases[source, receiver] = Case(id_, source, kind, size_bytes, receiver, made_s, inf, flow)
+                    cases[source, receiver] = Case(
+                        id_, source, kind, size_bytes, receiver, made_s, inf, flow, self._deadlines.of(kind)
+                    )
         return cases
 
     def _flow(self, key: _FlowKey) -> Flow:

@@ -35,17 +35,20 @@ class Case(NamedTuple):
     arrived_s: float
     """inf if it never arrived."""
     flow: Flow
+    deadline_s: float
+    """That of its kind."""
 
 
 class Flow:
     """The counted observations of a source, and when each reached a subscriber."""
 
-    def __init__(self, made_s: list[float], arrived_s: list[float], deadline_s: float) -> None:
+    def __init__(self, made_s: list[float], arrived_s: list[float], deadlines_s: list[float]) -> None:
         self.made_s = made_s
         self.arrived_s = arrived_s
-        self._deadline_s = deadline_s
+        self.deadlines_s = deadlines_s
         self._on_time = [
-            end_s <= start_s + deadline_s for start_s, end_s in zip(made_s, arrived_s, strict=True)
+            end_s <= start_s + deadline_s
+            for start_s, end_s, deadline_s in zip(made_s, arrived_s, deadlines_s, strict=True)
         ]
         self.ever_on_time = any(self._on_time)
         # Entry i is the earliest arrival among observation i and all later ones, so the list is sorted.
@@ -84,8 +87,11 @@ class Flow:
         return self._usual_latency_s(range(bisect_left(self.made_s, t_s)))
 
     def _usual_latency_s(self, indices: range) -> float:
-        latencies_s = [self.arrived_s[index] - self.made_s[index] for index in indices[-_RECENT:]]
-        return min(median_low(latencies_s or [0.0]), self._deadline_s)
+        latencies_s = [
+            min(self.arrived_s[index] - self.made_s[index], self.deadlines_s[index])
+            for index in indices[-_RECENT:]
+        ]
+        return median_low(latencies_s or [0.0])
 
     def miss_ratio(self, periods: Iterable[Period]) -> float | None:
         """The share of misses among the observations made in some disjoint periods, if there are any."""
@@ -100,8 +106,10 @@ class Flow:
         The last observation whose deadline had passed decides. If there is none, any on-time observation
         counts.
         """
-        index = bisect_right(self.made_s, t_s - self._deadline_s) - 1
-        return self._on_time[index] if index >= 0 else self.ever_on_time
+        for index in reversed(range(bisect_right(self.made_s, t_s))):
+            if self.made_s[index] <= t_s - self.deadlines_s[index]:
+                return self._on_time[index]
+        return self.ever_on_time
 
 
 class Flows:
@@ -119,5 +127,5 @@ class Flows:
             rows = self._rows[source]
             made_s = self._pairs.made_s[rows].tolist()
             arrived_s = self._pairs.arrived_s[rows, column].tolist()
-            self._flows[source, column] = Flow(made_s, arrived_s, self._pairs.deadline_s)
+            self._flows[source, column] = Flow(made_s, arrived_s, self._pairs.deadlines_s[rows].tolist())
         return self._flows[source, column]

@@ -41,7 +41,6 @@ class Journeys:
     def __init__(self, trace: TraceData, routes: Routes) -> None:
         self.trace = trace
         self.routes = routes
-        self.deadline_s = trace.manifest.deadline_s
         self.architecture = architecture_of(trace, routes)
         self.targets = self.architecture.targets
         self.obstacles = Obstacles(trace, routes, self.architecture.patience_s, self.architecture.hop_by_hop)
@@ -50,7 +49,7 @@ class Journeys:
 
     def held_back(self, case: Case, until_s: float = inf) -> Finding:
         """The cause with the largest claim. Call it for the pairs of a flow in order of time."""
-        until_s = min(until_s, case.made_s + self.deadline_s)
+        until_s = min(until_s, case.made_s + case.deadline_s)
         route = self.routes.at(self.architecture.legs(case), case.made_s, until_s)
         wait = Wait(case, route, until_s)
         finding, expires_s = self._best_explanation(wait)
@@ -89,7 +88,7 @@ class Journeys:
         if inherited:
             return inherited
 
-        if case.arrived_s - seconds > case.made_s + self.deadline_s:
+        if case.arrived_s - seconds > case.made_s + case.deadline_s:
             finding = UNKNOWN  # The pair would have been late without this small claim, too.
         for distant_clue in self._distant_clues(wait):
             if distant_clue:
@@ -100,7 +99,7 @@ class Journeys:
     def lost(self, case: Case) -> Finding:
         """The cause of a loss that has no record."""
         finding = self.held_back(case)
-        until_s = case.made_s + self.deadline_s
+        until_s = case.made_s + case.deadline_s
         if finding.cause not in FRAME_LOSSES:
             return finding
         route = self.routes.at(self.architecture.legs(case), case.made_s, until_s)
@@ -316,7 +315,7 @@ class Journeys:
             obstacles.frame_loss.loss(route.hops, case.made_s - obstacles.aftermath_s, until_s), wait
         )
         yield self.architecture.clue(wait)
-        recent = route.outages(case.made_s - self.deadline_s, until_s)  # Its backlog may still be draining.
+        recent = route.outages(case.made_s - case.deadline_s, until_s)  # Its backlog may still be draining.
         for outage in recent:
             if outage.kind in ("out-of-range", "handover"):
                 yield obstacles.blockages.blamed(outage, route, case.made_s)

@@ -176,7 +176,7 @@ class Locator:
         onward = [drop for drop in drops if is_onward(drop)]
         if not onward and holder in self._trace.sightings.tracks[case.id].held_s and holder not in targets:
             onward = [drop for drop in drops if drop.t_s >= since_s]
-        deadline_s = case.made_s + self._trace.manifest.deadline_s
+        deadline_s = case.made_s + case.deadline_s
         if drops and drops[-1].reason == "down" and drops[-1].t_s > deadline_s:
             return drops[-1]  # Until that crash, the copy waited in a send queue and counted as held.
         return onward[-1] if onward else None
@@ -227,8 +227,7 @@ class Locator:
 
     def _overtaken(self, case: Case, t_s: float) -> bool:
         """Whether an observation from after that time arrived more than a deadline before the end."""
-        manifest = self._trace.manifest
-        return case.flow.overtaken_s(t_s) + manifest.deadline_s < manifest.duration_s
+        return case.flow.overtaken_s(t_s) + case.deadline_s < self._trace.manifest.duration_s
 
     def _durable(self, case: Case, holder: str) -> bool:
         options = self._trace.schedule.options

@@ -35,7 +35,7 @@ LISTED_MAX = 5
 _NAMED_MAX = 2
 _VARIANT_OF = {"not-sent-on": "held", "hidden-terminals": "collisions", "busy-channel": "collisions"}
 """Causes with the same mechanism form one reason, which is worded after the more frequent."""
-_OVERFLOWS = ("link-queue", "receive-buffer", "queue-full", "broker-queue", "evicted")
+_OVERFLOWS = ("link-queue", "receive-buffer", "queue-full", "broker-queue", "evicted", "behind-pictures")
 
 
 def reasons(misses: Iterable[Miss]) -> tuple[Reason, ...]:

@@ -54,7 +54,7 @@ class Rerouting:
             return finding
         legs = self._journeys.architecture.all_legs(case)
         usual = self._usual(legs)
-        period = case.made_s - self._journeys.obstacles.aftermath_s, case.made_s + self._journeys.deadline_s
+        period = case.made_s - self._journeys.obstacles.aftermath_s, case.made_s + case.deadline_s
         outages = [
             outage
             for outage, before, detour in self._detours(legs, usual, period)

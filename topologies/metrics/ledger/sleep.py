@@ -71,7 +71,7 @@ class SleepCauses:
         if case.source not in self._trace.schedule.sleepers:
             return explain(case)
         ready_s = self._ready_s(case)
-        if ready_s - case.made_s > self._journeys.deadline_s / 2:
+        if ready_s - case.made_s > case.deadline_s / 2:
             return explain(case)
         case = case._replace(made_s=ready_s)
         fate, finding, place = self._of_sleeper(case, explain)
@@ -114,7 +114,7 @@ class SleepCauses:
         interrupted = self._interrupted(case, wait, explain)
         if interrupted:
             return interrupted
-        deadline_s = self._journeys.deadline_s
+        deadline_s = case.deadline_s
         end_s = self._trace.manifest.duration_s
         waited_s = wait.until_s - case.made_s
         travelled_s = min(case.arrived_s, end_s) - wait.until_s
@@ -161,13 +161,13 @@ class SleepCauses:
         fate, finding, place = explain(case)
         if fate not in ("late", "under_way"):
             return fate, _with_wait_behind(finding, wait), place
-        if outage.start_s < case.made_s + self._journeys.deadline_s:
+        if outage.start_s < case.made_s + case.deadline_s:
             return fate, by_fault(outage), place
         return fate, wait.finding, place
 
     def _settled_s(self, case: Case) -> float:
         """The later of the pair's deadline and the window's end. Later events cannot change availability."""
-        return max(case.made_s + self._journeys.deadline_s, self._trace.manifest.stop_s)
+        return max(case.made_s + case.deadline_s, self._trace.manifest.stop_s)
 
     def _failure_of_source(self, case: Case, until_s: float) -> Outage | None:
         during = self._journeys.routes.outage_index.at(case.source).during(case.made_s, until_s)
@@ -211,7 +211,7 @@ class SleepCauses:
         """Why an attempt failed."""
         key = case.source, attempt.woke_s
         if key not in self._failures:
-            start_s = max(attempt.woke_s, attempt.slept_s - self._journeys.deadline_s)
+            start_s = max(attempt.woke_s, attempt.slept_s - case.deadline_s)
             finding = self._journeys.held_back(case._replace(made_s=start_s), attempt.slept_s)
             if finding.cause in _SYMPTOMS:
                 finding = Finding("backoff", case.source, keys=("device.sleep.timeout_s",))

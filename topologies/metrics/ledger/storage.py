@@ -23,6 +23,7 @@ from topologies.metrics.ledger.machine import unless_paused
 from topologies.metrics.ledger.replication import Replication
 from topologies.metrics.ledger.slow_store import SLOWING, SlowStore
 from topologies.metrics.ledger.stalls import Stalls
+from topologies.metrics.records.observations import GeneratedObservation
 from underlay.support.intervals import length, within
 
 
@@ -44,7 +45,9 @@ class StorageCauses:
         trace = self._accounts.trace
         manifest = trace.manifest
         lost_s = lost_observations(trace) or {}
-        for id_, (due_s, source, kind, _) in trace.counted.made.items():
+        deadlines = manifest.deadlines
+        for id_, made in trace.counted.made.items():
+            due_s, source, kind, _ = made
             given_s = self._stalls.given_s.get(id_)
             if given_s is None:
                 continue
@@ -52,9 +55,9 @@ class StorageCauses:
             if id_ in lost_s:
                 fate = "lost_in_storage"
                 finding = self._of_loss(id_, lost_s[id_])
-            elif min(stored_s, manifest.duration_s) - given_s > manifest.deadline_s:
+            elif min(stored_s, manifest.duration_s) - given_s > deadlines.of(kind):
                 fate = "stored_late" if stored_s < inf else "not_stored"
-                finding = self.of_wait(source, given_s, stored_s)
+                finding = self.of_wait(made, given_s, stored_s)
                 full_s = trace.sightings.spool_full_s
                 # A spool was full at some time during the wait.
                 if bisect_right(full_s, stored_s) > bisect_right(full_s, given_s):
@@ -100,11 +103,11 @@ class StorageCauses:
             return finding
         return self.replication.search(client, group, start_s, answered_s) or finding
 
-    def of_wait(self, source: str, given_s: float, stored_s: float) -> Finding:
+    def of_wait(self, made: GeneratedObservation, given_s: float, stored_s: float) -> Finding:
         """Why an observation that reached the sink at `given_s` had to wait for storage."""
         manifest = self._accounts.trace.manifest
-        expired_s = min(stored_s, given_s + manifest.deadline_s)
-        rate_limit = self._stalls.rate_limits.cause(given_s, expired_s, source)
+        expired_s = min(stored_s, given_s + manifest.deadlines.of(made.kind))
+        rate_limit = self._stalls.rate_limits.cause(given_s, expired_s, made.source)
         if rate_limit:
             return rate_limit
         # Find the last stall that began by the deadline. It counts if it ended after the arrival.

@@ -106,7 +106,7 @@ class Undelivered:
         """
         if place.loss is None:
             return self._journeys.lost(case)
-        if place.loss.cause in FRAME_LOSSES and place.lost_s > case.made_s + self._journeys.deadline_s:
+        if place.loss.cause in FRAME_LOSSES and place.lost_s > case.made_s + case.deadline_s:
             waiting = self._journeys.held_back(case)
             if waiting.faults:
                 return waiting.followed_by(place.loss)
@@ -284,7 +284,7 @@ class Undelivered:
                 finding = by_fault(outage, cause="memory")
                 break
         waited_s = drop.t_s - case.made_s
-        if waited_s > SHARE_MIN * self._journeys.deadline_s:
+        if waited_s > SHARE_MIN * case.deadline_s:
             return finding._replace(behind=self._behind(case, drop.t_s - 1e-3))
         return finding
 

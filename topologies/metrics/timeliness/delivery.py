@@ -48,8 +48,8 @@ class Delivery(msgspec.Struct, frozen=True, kw_only=True):
 class Pairs:
     """Arrival times of the counted observations at the subscribers, in order of generation.
 
-    `made_s` has shape (observations,) and `arrived_s` (observations, subscribers). An arrival time is inf if
-    the observation never arrived, and nan if the subscriber is its source.
+    `made_s` and `deadlines_s` have shape (observations,), and `arrived_s` (observations, subscribers). An
+    arrival time is inf if the observation never arrived, and nan if the subscriber is its source.
     """
 
     def __init__(
@@ -58,16 +58,16 @@ class Pairs:
         subscribers: Sequence[str],
         made_s: NDArray[np.float64],
         arrived_s: NDArray[np.float64],
-        deadline_s: float,
+        deadlines_s: NDArray[np.float64],
     ) -> None:
         self.made = made
         self.subscribers = subscribers
         self.made_s = made_s
         self.arrived_s = arrived_s
-        self.deadline_s = deadline_s
+        self.deadlines_s = deadlines_s
         with np.errstate(invalid="ignore"):
             # The trace has microsecond resolution. An arrival exactly at the deadline is on time.
-            self.on_time = arrived_s - made_s[:, None] <= deadline_s + 1e-6
+            self.on_time = arrived_s - made_s[:, None] <= deadlines_s[:, None] + 1e-6
 
     @cached_property
     def source_count(self) -> int:
@@ -99,9 +99,9 @@ class Pairs:
             if observation.source in column:
                 arrived_s[row, column[observation.source]] = np.nan
         made_s = np.array([generated.t_s for _, generated in counted], dtype=np.float64)
-        return Pairs(
-            [generated for _, generated in counted], subscribers, made_s, arrived_s, trace.manifest.deadline_s
-        )
+        deadlines = trace.manifest.deadlines
+        deadlines_s = np.array([deadlines.of(generated.kind) for _, generated in counted], dtype=np.float64)
+        return Pairs([generated for _, generated in counted], subscribers, made_s, arrived_s, deadlines_s)
 
     def where(self, rows: NDArray[np.bool_], columns: NDArray[np.bool_] | None = None) -> Pairs:
         """Select observations, and optionally subscribers, by boolean masks."""
@@ -111,7 +111,7 @@ class Pairs:
             list(compress(self.subscribers, chosen)),
             self.made_s[rows],
             self.arrived_s[rows][:, chosen],
-            self.deadline_s,
+            self.deadlines_s[rows],
         )
 
     def between(self, start_s: float, end_s: float) -> Pairs:
@@ -119,7 +119,7 @@ class Pairs:
         first, last = np.searchsorted(self.made_s, (start_s, max(start_s, end_s)))
         rows = slice(int(first), int(last))
         return Pairs(
-            self.made[rows], self.subscribers, self.made_s[rows], self.arrived_s[rows], self.deadline_s
+            self.made[rows], self.subscribers, self.made_s[rows], self.arrived_s[rows], self.deadlines_s[rows]
         )
 
     def counts(

@@ -218,12 +218,12 @@ class Planner:
         if not delays_s:
             return None
         sinks = self._experiment.topology.sinks
-        deadline_s = self._experiment.spec.deadline_s
+        deadline_s = self._experiment.spec.deadlines.longest_s
         return AnnouncerConfig(sinks, delays_s, timings, self._options.retry_s, deadline_s)
 
     def _collector(self, device: str, timings: DeviceLegs) -> CollectorConfig:
         options = self._options
-        deadline_s = self._experiment.spec.deadline_s
+        deadline_s = self._experiment.spec.deadlines.longest_s
         announced = {name: feed for name, feed in self.feeds.items() if feed.announce_after_s is not None}
         return CollectorConfig(
             sources=tuple(self.parents[device]),

@@ -298,7 +298,7 @@ class Clients:
         exchanges_s = PATIENCE_ROUND_TRIPS * pace.round_trip_s + PATIENCE_TURNS * pace.turn_s
         backlogs_s = PATIENCE_BACKLOGS * pace.backlog_s
         if self._options.standby or only_listens:
-            backlogs_s = min(backlogs_s, BACKLOG_DEADLINE_RATIO * spec.deadline_s)
+            backlogs_s = min(backlogs_s, BACKLOG_DEADLINE_RATIO * spec.deadlines.shortest_s)
         return max(PATIENCE_S_MIN, exchanges_s + backlogs_s)
 
     def _handshake_s(self, device: str) -> float:
@@ -373,7 +373,7 @@ class Clients:
         spec = self._experiment.spec
         if spec.idle_timers == "fixed":
             return 0.0
-        allowed_s = SINK_DEADLINE_RATIO * spec.deadline_s
+        allowed_s = SINK_DEADLINE_RATIO * spec.deadlines.shortest_s
         period_s = min((sensor.period_s for sensor in spec.sensor), default=PAHO_KEEPALIVE_S)
         useful_s = max(PAHO_KEEPALIVE_S, period_s)
         if period_s <= BUSY_PERIOD_S and allowed_s < PAHO_KEEPALIVE_S:

@@ -19,7 +19,7 @@ class IdleScale(NamedTuple):
     period_s: float
     """The shortest period of a sensor. Traffic that only shows that a peer is alive can be this rare."""
     deadline_s: float
-    """A failure that holds up data must be noticed and repaired well within this."""
+    """The shortest deadline. A failure that holds up data must be noticed and repaired well within this."""
 
 
 def idle_scale_of(
@@ -30,4 +30,7 @@ def idle_scale_of(
     period_s = min((sensor.period_s for sensor in sensors), default=0.0)
     if spec.idle_timers == "fixed" or period_s <= busy_period_s:
         return None
-    return IdleScale(period_s, spec.deadline_s)
+    deadlines = spec.deadlines
+    return IdleScale(
+        period_s, min((deadlines.of(sensor.kind) for sensor in own), default=deadlines.shortest_s)
+    )

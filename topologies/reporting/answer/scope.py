@@ -137,8 +137,11 @@ def _sets_values(key: str, runs: Sequence[RunRow]) -> bool:
 
 def _window_keys(runs: Sequence[RunRow]) -> list[str]:
     """The swept keys that move the measurement window. The deadline does so via the default cool-down."""
-    keys = [key for key in swept_keys(runs) if key in ("duration_s", "warmup_s", "cooldown_s", "deadline_s")]
-    if keys != ["deadline_s"]:
+    deadline_keys = [key for key in swept_keys(runs) if key.endswith("deadline_s")]
+    keys = [
+        key for key in swept_keys(runs) if key in ("duration_s", "warmup_s", "cooldown_s", *deadline_keys)
+    ]
+    if not keys or keys != deadline_keys:
         return keys
     # The deadline moved the window if otherwise equal runs scheduled different numbers of observations.
     counts: dict[str, set[int | None]] = {}
@@ -161,7 +164,7 @@ def lateness_clauses(runs: Sequence[RunRow]) -> Iterator[str]:
         text = f"in the runs that count, {text}"
     elif len(late) < len(runs):
         text += f" in {len(late)} of {len(runs)} runs"
-    text += f", which is small beside the deadline of {exact_seconds(worst.row['deadline_s'])}"
+    text += f", which is small beside the deadline of {exact_seconds(Deadlines.of_row(worst.row).shortest_s)}"
     text += ". That can distort short latencies"
     if any(run.facts.store_was_hit or run.row.get("tier_unavailable_s") for run in late):
         text += ", and the store's downtime if the nodes were short of CPU"

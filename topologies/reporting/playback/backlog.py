@@ -37,7 +37,7 @@ class Backlog:
 
     def __init__(self, analysis: DeliveryAnalysis, axis: Axis) -> None:
         self._axis = axis
-        self._deadline_s = analysis.trace.manifest.deadline_s
+        self._deadlines = analysis.trace.manifest.deadlines
         self._misses = analysis.accounts.misses
         self._pairs = pairs = analysis.pairs
         # A deadline can lie after the end of a run that was stopped early.
@@ -51,6 +51,7 @@ class Backlog:
         lost_s = lost_observations(trace) or {}
         given_s = {id_: t_s for id_, t_s in analysis.stalls.given_s.items() if id_ in trace.counted.made}
         self._given_s = np.array(list(given_s.values()))
+        self._store_by_s = self._given_s + [self._deadlines.of(trace.made[id_].kind) for id_ in given_s]
         self._left_s = np.array([min(trace.stored.get(id_, inf), lost_s.get(id_, inf)) for id_ in given_s])
         # At the sink, the deadline runs from the arrival, and a loss counts from when it happened.
         self._stored_late: list[Miss] = []
@@ -78,7 +79,8 @@ class Backlog:
             arrived_s = pairs.arrived_s[rows[source]]
             is_pair = ~np.isnan(arrived_s)
             made_s = np.broadcast_to(pairs.made_s[rows[source], None], arrived_s.shape)[is_pair]
-            waited_s = np.minimum(np.minimum(arrived_s[is_pair], made_s + self._deadline_s), self._end_s)
+            expired_s = pairs.made_s[rows[source], None] + pairs.deadlines_s[rows[source], None]
+            waited_s = np.minimum(np.minimum(arrived_s, expired_s)[is_pair], self._end_s)
             lost = [miss for miss in misses[source] if miss.fate in _NEVER_ARRIVES]
             late = [miss for miss in misses[source] if miss.fate not in _NEVER_ARRIVES]
             lost_pairs = np.array([miss.pairs for miss in lost], np.int64)
@@ -91,10 +93,9 @@ class Backlog:
 
     def unstored(self) -> list[list[int]]:
         """The same three piles for the observations that have reached the sink, and that the store lacks."""
-        expired_s = self._given_s + self._deadline_s
         return [
-            self._axis.count(self._given_s, np.minimum(expired_s, self._left_s)).tolist(),
-            self._axis.count(expired_s, self._left_s).tolist(),
+            self._axis.count(self._given_s, np.minimum(self._store_by_s, self._left_s)).tolist(),
+            self._axis.count(self._store_by_s, self._left_s).tolist(),
             self._axis.count([miss.due_s for miss in self._lost_in_storage], inf).tolist(),
         ]
 
@@ -137,7 +138,7 @@ class Backlog:
             yield _MainReason(waiting.main(), so_far.main(), is_late=late[frame] > 0)
 
     def _expired_s(self, miss: Miss) -> float:
-        return min(miss.due_s + self._deadline_s, self._end_s)
+        return min(miss.due_s + self._deadlines.of(miss.kind), self._end_s)
 
     def _explained_s(self, miss: Miss) -> float:
         """From when a miss's reason is shown. That is never before a fault that it names."""

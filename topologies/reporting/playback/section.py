@@ -86,7 +86,7 @@ def playback_section(shown: Sequence[ShownRun], excerpts: Excerpts | None = None
     notes += _fault_list(runs[0])
     window = f"{run_time(manifest.warmup_s, 0)} to {run_time(manifest.stop_s, 0)}"
     notes.append(
-        f"It counts what was due from {window}, with a deadline of {exact_seconds(manifest.deadline_s)}."
+        f"It counts what was due from {window}, with a deadline of {manifest.deadlines.text(exact_seconds)}."
     )
     if not data.devices:
         notes.append(f"Maps are drawn for up to {MAPPED_DEVICES_MAX} devices.")
@@ -124,7 +124,7 @@ def _chosen(shown: Sequence[ShownRun]) -> tuple[list[ShownRun], list[str]]:
     for run in shown:
         manifest = run.manifest
         if run.row.seed == shown[0].row.seed:
-            site = [device.name for device in manifest.devices], manifest.duration_s, manifest.deadline_s
+            site = [device.name for device in manifest.devices], manifest.duration_s, manifest.deadlines
             cases[repr((run.row.settings, run.row.killed, site))].setdefault(run.name, run)
 
     def interest(case: Mapping[str, ShownRun]) -> tuple[int, float, float]:

@@ -296,11 +296,11 @@ def _seeds(runs: Sequence[ShownRun], contenders: Sequence[Contender]) -> str:
 
 
 def _measurement_window(runs: Sequence[ShownRun]) -> str:
-    windows = {(run.manifest.warmup_s, run.manifest.stop_s, run.manifest.deadline_s) for run in runs}
+    windows = {(run.manifest.warmup_s, run.manifest.stop_s, run.manifest.deadlines.text()) for run in runs}
     if len(windows) == 1:
         first = runs[0].summary.run
         window = run_span(first.warmup_s, first.stop_s)
-        text = f"measured from {window}, deadline {run_time(first.deadline_s)}"
+        text = f"measured from {window}, deadline {first.deadlines.text()}"
     else:
         text = "the measurement window or the deadline differs between the runs"
     k = max(run.manifest.kills or 0 for run in runs)

@@ -40,7 +40,7 @@ class ComparisonClient(SimulationClient):
     ) -> None:
         super().__init__(place, pacer, spec_of_faults)
         first, _ = compared[0]
-        self._deadline_s = first.spec.deadline_s
+        self._deadlines = first.spec.deadlines
         self._site = site_of(first.topology)
         self._panes = [LivePane(experiment, world, place.window_s) for experiment, world in compared]
 
@@ -55,7 +55,8 @@ class ComparisonClient(SimulationClient):
 
     def comparison(self) -> LiveComparison:
         self.read_trace()
-        return LiveComparison(self._deadline_s, self._site, [pane.frame() for pane in self._panes])
+        frames = [pane.frame() for pane in self._panes]
+        return LiveComparison(self._deadlines.run_s, self._site, frames, self._deadlines.by_kind_s)
 
     async def inject(self, fault: AnyFault | FaultRequest) -> Injected:
         """Apply a fault in all worlds, or in none."""

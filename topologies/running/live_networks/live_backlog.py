@@ -9,6 +9,7 @@ from __future__ import annotations
 from gateway.delivery.spool import Spool
 from gateway.messages import NODE as GATEWAY
 from gateway.node import Gateway
+from gateway.storage.retention.pages import kind_of, series_of
 from topologies.planning.experiment import SENSORS, Experiment
 from topologies.planning.plan import observation_finder
 from topologies.running.live_networks.scoreboard import Scoreboard
@@ -49,6 +50,7 @@ class LiveBacklog:
     def unstored(self) -> dict[str, tuple[int, int]]:
         """See `PaneFrame.unstored`. Readings from outside do not count."""
         experiment = self._experiment
+        deadlines = experiment.spec.deadlines
         piles = {}
         for sink, spool in self._spools.items():
             clock = experiment.topology.network.device(sink).clock
@@ -58,7 +60,11 @@ class LiveBacklog:
                 for entry in spool.entries()
                 if entry.device in experiment.sources
             }
-            late = sum(self._world.now - t_s > experiment.spec.deadline_s for t_s in arrived_s.values())
+            late = sum(
+                self._world.now - arrived_s[entry.id] > deadlines.of(kind_of(series_of(entry.key)))
+                for entry in spool.entries()
+                if entry.id in arrived_s
+            )
             piles[sink] = len(arrived_s) - late, late
         return piles
 

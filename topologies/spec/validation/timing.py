@@ -16,6 +16,13 @@ _JOB_RECOVERY_S = 15.0
 """The least time for a job after the last deadline. A dead worker alone costs a job 4 s."""
 
 
+def with_deadline_of_sensors(spec: Spec) -> Spec:
+    """If nothing is judged by the run's default deadline, replace it by the longest of the sensors'."""
+    if _needs_run_deadline(spec):
+        return spec
+    return replace(spec, deadline_s=max(sensor.deadline_s or 0.0 for sensor in spec.sensor))
+
+
 def with_fitted_defaults(spec: Spec, written_keys: Collection[str]) -> Spec:
     """Shorten the default deadline and warm-up of a short run. Written values never change.
 
@@ -27,7 +34,7 @@ def with_fitted_defaults(spec: Spec, written_keys: Collection[str]) -> Spec:
     """
     shortens = "duration_s" in written_keys or _measures_nothing(spec)
     fitted = spec
-    if "deadline_s" not in written_keys:
+    if "deadline_s" not in written_keys and _needs_run_deadline(spec):
         if spec.cooldown_s:
             fitted = replace(spec, deadline_s=min(spec.deadline_s, spec.cooldown_s))
         elif shortens:
@@ -55,7 +62,7 @@ def with_job_overtime(spec: Spec) -> Spec:
     has_final_job = any(job.at_s is None for job in spec.job)
     if not has_final_job or spec.cooldown_s is not None:
         return spec
-    cooldown_s = spec.deadline_s + _JOB_RECOVERY_S
+    cooldown_s = spec.deadlines.longest_s + _JOB_RECOVERY_S
     if cooldown_s <= spec.effective_cooldown_s:
         return spec
     _, stop_s = spec.counted_s
@@ -65,19 +72,24 @@ def with_job_overtime(spec: Spec) -> Spec:
 def check_window(spec: Spec) -> None:
     """Raise InputError unless some observations count, and each has its whole deadline to arrive."""
     cooldown_s = spec.effective_cooldown_s
-    if cooldown_s < spec.deadline_s:
+    deadline_s = spec.deadlines.longest_s
+    own = (
+        f"sensor[{n}].deadline_s" for n, sensor in enumerate(spec.sensor) if sensor.deadline_s == deadline_s
+    )
+    deadline_key = next(own, "deadline_s")
+    if cooldown_s < deadline_s:
         raise InputError(
-            f"{cooldown_s:g} s is below deadline_s = {spec.deadline_s:g}: "
+            f"{cooldown_s:g} s is below {deadline_key} = {deadline_s:g}: "
             "observations in transit would count as lost",
             key="cooldown_s",
-            hint=f"use at least {spec.deadline_s:g}, or leave it out",
+            hint=f"use at least {deadline_s:g}, or leave it out",
         )
     if _measures_nothing(spec):
         raise InputError(
             f"{spec.duration_s:g} s leaves nothing to measure: the first {spec.warmup_s:g} s are warm-up, "
             f"the last {cooldown_s:g} s cool-down",
             key="duration_s",
-            hint=f"use more than {spec.warmup_s + cooldown_s:g}, or a shorter deadline_s",
+            hint=f"use more than {spec.warmup_s + cooldown_s:g}, or a shorter {deadline_key}",
         )
 
 
@@ -86,6 +98,11 @@ def check_start(at_s: float | None, spec: Spec, key: str) -> None:
     if at_s is not None and at_s >= with_job_overtime(spec).duration_s:
         hint = f"use less than {spec.duration_s:g}, or a longer duration_s"
         raise InputError(f"{at_s:g} s is after the end of the run", key=key, hint=hint)
+
+
+def _needs_run_deadline(spec: Spec) -> bool:
+    has_own_deadlines = spec.sensor and all(sensor.deadline_s for sensor in spec.sensor)
+    return bool(spec.client or spec.viewer or not has_own_deadlines)
 
 
 def _measures_nothing(spec: Spec) -> bool:

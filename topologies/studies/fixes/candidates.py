@@ -236,7 +236,7 @@ def option_values(experiment: Experiment) -> dict[str, list[Any]]:
         is_override = name == QUEUE_OPTIONS.get(experiment.architecture) and name != "memory_bytes"
         if is_override and values[name] is None:
             continue
-        by_option[name] = _values_for(field, values.get(name), experiment.spec.deadline_s)
+        by_option[name] = _values_for(field, values.get(name), experiment.spec.deadlines.shortest_s)
     return by_option
 
 
@@ -257,7 +257,7 @@ def _tcp(experiment: Experiment, hints: Sequence[str]) -> Iterator[Change]:
         key = f"tcp.{field.name}"
         if field.name in user_settings or key in hints:
             value = getattr(experiment.spec.tcp, field.name)
-            for other in other_values(field.type, field.name, value, experiment.spec.deadline_s):
+            for other in other_values(field.type, field.name, value, experiment.spec.deadlines.shortest_s):
                 yield {key: other}
 
 
@@ -341,7 +341,7 @@ def _sleep_values(experiment: Experiment, n: int, field: inspect.Field) -> Itera
             values[index] = value
     if n not in values:
         return
-    for other in _values_for(field, values[n], experiment.spec.deadline_s):
+    for other in _values_for(field, values[n], experiment.spec.deadlines.shortest_s):
         yield {f"device.{n}.sleep.{field.name}": other}
         if len(values) > 1 and n == min(values):
             yield {f"device.{index}.sleep.{field.name}": other for index in values}

@@ -29,7 +29,7 @@ def short_durations_s(spec: Spec, whole: Summary, figure: str) -> Iterator[int]:
     reason = _main_reason(whole, figure)
     for share in _WINDOW_SHARES:
         window_s = share * (stop_s - start_s)
-        if share * samples < _SAMPLES_MIN or window_s < _DEADLINES_MIN * spec.deadline_s:
+        if share * samples < _SAMPLES_MIN or window_s < _DEADLINES_MIN * spec.deadlines.longest_s:
             continue
         # The main reason for the failure must begin within the short window.
         if reason is None or reason.start_s < start_s + window_s:

@@ -74,7 +74,7 @@ def _labels(spec: Spec) -> list[str]:
         values = dict(configuration.options)
         for key, value in values.items():
             if isinstance(value, Deadlines):
-                values[key] = value.seconds(spec.deadline_s)
+                values[key] = value.seconds(spec.deadlines.shortest_s)
         if values.keys() & changed.keys() and values.items() <= asdict(options).items():
             labels.append(configuration.label)
             changed = {key: value for key, value in changed.items() if key not in values}

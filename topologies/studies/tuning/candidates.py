@@ -62,7 +62,7 @@ def candidates(planner: Planner, experiment: Experiment) -> list[Configuration]:
         settings = {}
         for name, value in configuration.options.items():
             if isinstance(value, Deadlines):
-                value = value.seconds(experiment.spec.deadline_s)
+                value = value.seconds(experiment.spec.deadlines.shortest_s)
             if name in SPEC_KEYS and not experiment.protocol:
                 settings[name] = value
             elif name not in fixed:

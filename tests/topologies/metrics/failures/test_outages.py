@@ -138,7 +138,7 @@ def test_time_to_recovery(delivered: str, baseline: float | None, expected: floa
         ["sink"],
         made_s,
         arrived_s,
-        deadline_s=10.0,
+        np.full(len(made_s), 10.0),
     )
     recovered = recovery(pairs, 100.0, baseline, 100.0 + 5 * len(delivered))
     assert (recovered.after_s if recovered.state == "back" else recovered.state) == expected

@@ -85,5 +85,5 @@ def test_a_star_waits_only_for_routes_that_can_change(tmp_path, keys, words):
 )
 def test_only_a_lasting_change_of_latency_is_a_slowdown(latencies_s, expected_s):
     made_s = list(range(len(latencies_s)))
-    flow = Flow(made_s, [t_s + latencies_s[t_s] for t_s in made_s], deadline_s=3)
+    flow = Flow(made_s, [t_s + latencies_s[t_s] for t_s in made_s], [3.0] * len(made_s))
     assert flow.slowdown_s(1.5, made_s[-1]) == expected_s

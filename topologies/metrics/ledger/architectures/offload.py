@@ -46,7 +46,7 @@ class Offload(Architecture):
         taken_s, worked_s = self._taken_s(case), self.trace.worked_s.get(case.id, inf)
         at_worker_s = min(worked_s, until_s) - max(taken_s, case.made_s)
         # If the work alone would have missed the deadline, only a longer wait before it is the queue's fault.
-        queued_ratio_min = _QUEUED_RATIO_MIN if work_s < self.trace.manifest.deadline_s else 1.0
+        queued_ratio_min = _QUEUED_RATIO_MIN if work_s < case.deadline_s else 1.0
         if worked_s - work_s - taken_s > queued_ratio_min * work_s:
             yield DelayClaim(at_worker_s, Finding("worker", worker, keys=_WORKER_KEYS, kinds=self._kinds))
         else:

@@ -34,7 +34,7 @@ class Protocol(Architecture):
         if not path:
             return super().legs(case)
         track = self.trace.sightings.tracks[case.id]
-        until_s = case.made_s + self.trace.manifest.deadline_s
+        until_s = case.made_s + case.deadline_s
         times_s = [*(min(track.reached_s[device], until_s) for device in path), until_s]
         # Find the device at which the observation stayed longest before its deadline.
         stays_s = [left_s - reached_s for reached_s, left_s in pairwise(times_s)]

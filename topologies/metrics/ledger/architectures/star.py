@@ -66,7 +66,7 @@ class Star(Architecture):
             # If it is unknown which broker had the observation, all of them are candidates.
             if not holder or holder == broker.device:
                 from_broker += self._onward(broker, case)
-        halfway_s = case.made_s + self.trace.manifest.deadline_s / 2
+        halfway_s = case.made_s + case.deadline_s / 2
         if not (self.options["qos"] and self.trace.sightings.copies):  # Nothing says when the broker had it.
             return to_broker + from_broker
         if copied_s < halfway_s:

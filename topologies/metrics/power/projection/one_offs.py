@@ -162,7 +162,7 @@ def _end_s(trace: TraceData) -> float:
 
     A longer cool-down therefore gives the same battery life.
     """
-    return trace.manifest.stop_s + trace.manifest.deadline_s
+    return trace.manifest.stop_s + trace.manifest.deadlines.longest_s
 
 
 def _quiet_before_s(awake: Sequence[Span], t_s: float) -> float:
