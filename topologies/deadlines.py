@@ -1,4 +1,4 @@
-"""Looks up the deadline of each kind of observation. A spec, a manifest and a summary all have `deadlines`."""
+"""Looks up the deadline of each kind of observation. Specs, manifests and summaries have `deadlines`."""
 
 from __future__ import annotations
 

@@ -92,9 +92,8 @@ def sleep_delays(experiment: Experiment) -> Iterator[Diagnostic]:
         queued = [sensor for sensor in device_sensors if sensor.kind not in sleep.wake_on]
         queued_s = min(filled_s, sleep.interval_s or inf, *(sensor.period_s for sensor in waking))
         waits = [(sleep.connect_s, deadlines.of(sensor.kind)) for sensor in device_sensors]
-        for sensor in queued:
-            if not any(is_read_with(sensor, other) for other in waking):
-                waits.append((sleep.connect_s + queued_s, deadlines.of(sensor.kind)))
+        held = [sensor for sensor in queued if not any(is_read_with(sensor, other) for other in waking)]
+        waits += [(sleep.connect_s + queued_s, deadlines.of(sensor.kind)) for sensor in held]
         wait_s, deadline_s = max(waits, key=lambda wait: wait[0] - wait[1])
         if wait_s > deadline_s:
             message = f"observations wait up to {seconds(wait_s)} for a connection"

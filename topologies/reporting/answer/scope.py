@@ -10,6 +10,7 @@ import re
 from collections.abc import Iterator, Sequence
 
 from topologies.checks.site_wording import ground_sentences
+from topologies.deadlines import Deadlines
 from topologies.formats import exact_seconds, run_time, seconds
 from topologies.ranking.contenders import (
     Criterion,
