@@ -31,7 +31,7 @@ from edge.sensors.datasets import (
 from edge.sensors.invented import CounterTrack, Curve, InventedTrack, OnOffTrack, Quantity
 from edge.sensors.misreading import distorted
 from edge.sensors.recordings import RecordedSeries, RecordedTrack
-from edge.sensors.triggers import DatedTrack, DaylightTrack, DriftingTrack, PoissonTrack
+from edge.sensors.triggers import DatedTrack, DaylightTrack, DriftingTrack, LoggedTrack, LogRows, PoissonTrack
 from edge.sensors.values import number_in, with_number
 from underlay.faults.kinds import SensorFault
 from underlay.messages import Protocol
@@ -100,11 +100,15 @@ class SensorConfig(msgspec.Struct, frozen=True):
     """The data time of `start_s`, in Unix seconds. Without it, samples keep the times of their data set."""
     clock_rate: float = 1.0
     """Seconds on the device's clock in a true second. Counts and data times follow true time."""
+    log: LogRows | None = None
+    """All observations, timed from `start_s`. `period_s` is their mean, and `payload_bytes` the largest."""
 
     def track(self, device: str) -> Track:
         """The samples that this sensor replays."""
         samples: Track
-        if self.series:
+        if self.log is not None:
+            samples = LoggedTrack(self.log, self.clock_rate)
+        elif self.series:
             samples = RecordedTrack(self.series)
         elif self.curve == "on-off":
             samples = OnOffTrack(self.unit, self.seed, self.kind, device)
@@ -149,7 +153,7 @@ class SensorConfig(msgspec.Struct, frozen=True):
     def is_random(self) -> bool:
         """Whether events decide its times, and not a timer."""
         is_generated_motion = self.kind in MOTION_KINDS and self.series is None
-        return self.on_motion or is_generated_motion
+        return self.on_motion or is_generated_motion or self.log is not None
 
     @property
     def sends_numbers(self) -> bool:
@@ -175,7 +179,8 @@ class SensorConfig(msgspec.Struct, frozen=True):
     def payload(self, sample: Sample, id_: ObservationId) -> bytes:
         if self.payload_bytes is None:
             return sample.payload
-        random_bytes = shake_128(f"{self.seed}/{id_}".encode()).digest(self.payload_bytes - 1)
+        size_bytes = len(sample.payload) if self.log else self.payload_bytes
+        random_bytes = shake_128(f"{self.seed}/{id_}".encode()).digest(size_bytes - 1)
         return NO_MSGPACK + random_bytes
 
     @property

@@ -1,6 +1,6 @@
 """Wrappers that reschedule a track's samples: to random times, by a drifting timer, or to daylight only.
 
-`DatedTrack` gives them the resulting times.
+`DatedTrack` gives them the resulting times. `LoggedTrack` takes its times from a log.
 
 All depend only on their arguments, so the run's schedule knows every time and a restart keeps it.
 """
@@ -15,6 +15,26 @@ from underlay.power.sun import DAY_S, Sun
 from underlay.radio.draws import draw
 
 _YEAR_DAYS = 366
+LogRows = tuple[tuple[float, int], ...]
+"""The time and the size in bytes of each observation, in the order of time."""
+
+
+class LoggedTrack:
+    """The rows of a log, each once. Their times are true seconds, so `clock_rate` does not move them."""
+
+    def __init__(self, rows: LogRows, clock_rate: float) -> None:
+        self._rows = rows
+        self._clock_rate = clock_rate
+
+    def sample(self, k: int, step_s: float) -> Sample:
+        elapsed_s, size_bytes = self._rows[k]
+        return Sample(elapsed_s, bytes(size_bytes), is_large=False)
+
+    def elapsed_s(self, k: int, step_s: float) -> float:
+        return self._rows[k][0] * self._clock_rate if k < len(self._rows) else inf
+
+    def first_due(self, elapsed_s: float, step_s: float) -> int:
+        return _first_due(self, elapsed_s, step_s)
 
 
 class PoissonTrack:

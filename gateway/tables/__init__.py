@@ -18,7 +18,7 @@ Other questions:
 - Which sheets of a workbook are read? `sheet_selection`.
 - Which open questions stop a job? `selection`. Which names does it get? `job_names`.
 - Under which names did an import by 0.3.0 store a table? `uncatalogued_names`.
-- How does a sensor read states, or a file without times? `replaying`.
+- How does a sensor read states, or a file without times? `replaying`. And a camera's log? `event_rows`.
 - Which lines does a job skip because they repeat others? `copies`.
 - How is a problem of many files reported once? `causes`. The diagnostics are declared in `rules`.
 - How does DuckDB work under fork and a memory limit? `database`.

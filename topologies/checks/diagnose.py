@@ -16,6 +16,7 @@ from topologies.checks import (
     encryption,
     first_hop,
     location,
+    logs,
     nat,
     radio,
     routes,
@@ -75,6 +76,7 @@ def _of_spec(experiment: Experiment) -> Iterator[Diagnostic]:
     yield from workload.jobs(experiment)
     yield from workload.replays(experiment)
     yield from drifting_replays(experiment)
+    yield from logs.omitted_rows(experiment)
     yield from workload.sleep_delays(experiment)
 
 
@@ -88,6 +90,7 @@ def _of_architecture(experiment: Experiment) -> Iterator[Diagnostic]:
     yield from encryption.assumptions(experiment)
     yield from nat.ways_in(experiment)
     yield from first_hop.fragment_loss(experiment)
+    yield from logs.full_queues(experiment)
     if experiment.architecture == "star":
         yield from star.tcp_timeouts(experiment)
         yield from star.distant_broker(experiment)

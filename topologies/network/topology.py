@@ -48,6 +48,7 @@ from topologies.spec.graph import cut_off_by, hops_from, part_sizes
 from topologies.spec.layout import Attachment, Layout, Provenance
 from topologies.spec.model import Spec
 from topologies.spec.named_shapes import NetworkFile
+from topologies.spec.sensor_logs import load_logs, with_log_sizes
 from topologies.spec.shape_base import at_hub
 from topologies.spec.shapes import Geometric
 from topologies.spec.validation.changes import host_count
@@ -197,7 +198,8 @@ def _assemble(
     channels = within_range(terrain.channels, links, tracks, spec, leaves, _fault_pairs(spec, names))
     sleepers = {name for name, settings in settings_of.items() if sleep_of(settings)}
     channels = [with_class_a(channel, sleepers) for channel in channels]
-    devices = build_devices(layout, settings_of, leaves, links, channels, origins, spec)
+    sized = with_log_sizes(spec, load_logs(spec, folder))
+    devices = build_devices(layout, settings_of, leaves, links, channels, origins, sized)
     channels = [without_peer_reception(channel, leaves) for channel in channels]
     channels = [with_unheard_hops(channel, tracks, spec) for channel in channels]
     network = Network(placed(devices, tracks, spec), tuple(links), tuple(channels), ipv6=spec.ipv6)

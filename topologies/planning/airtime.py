@@ -48,7 +48,9 @@ def observation_bytes(sensor: SensorConfig) -> int:
 
 
 def fixed_payload_bytes(sensor: SensorConfig) -> int | None:
-    """The size of each of a sensor's payloads. None if `typical_bytes` estimates it from the kind."""
+    """The size of a sensor's payloads, or their mean in a log. None if `typical_bytes` estimates it."""
+    if sensor.log:
+        return round(fmean(size_bytes for _, size_bytes in sensor.log))
     if sensor.invented or (sensor.series and sensor.unit):
         return len(number_payload(1.0, sensor.unit))
     return sensor.payload_bytes

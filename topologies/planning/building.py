@@ -38,6 +38,7 @@ from topologies.spec.architectures import Options
 from topologies.spec.architectures.program import PROGRAM
 from topologies.spec.model import Spec
 from topologies.spec.options import OFFLOAD
+from topologies.spec.sensor_logs import load_logs
 from topologies.spec.tables.protocols import PROTOCOL, ProtocolOptions
 from topologies.spec.validation.timing import with_job_overtime
 from topologies.spec.variants import options_of
@@ -72,14 +73,16 @@ def build_experiment(
         protocol, options = _loaded_protocol(spec, name, folder)
     faults = timeline(spec, topology)
     replays = {
-        n: load_replay(sensor, f"sensor[{n}]", folder) for n, sensor in enumerate(spec.sensor) if sensor.file
+        n: load_replay(sensor, f"sensor[{n}]", folder)
+        for n, sensor in enumerate(spec.sensor)
+        if sensor.file and not sensor.is_log
     }
     replays = with_common_units(spec, replays)
     jobs: tuple[tuple[float, JobSource], ...] = ()
     if spec.job:
         from topologies.planning.jobs import load_jobs  # imports the job engine and numpy
 
-        kinds = {sensor.kind for sensor in spec.sensor if not sensor.file}
+        kinds = {sensor.kind for sensor in spec.sensor if sensor.is_log or not sensor.file}
         kinds.update(kind for replay in replays.values() for kind in replay.series)
         labels = {device: topology.labels.get(device, "") for device in topology.roles}
         jobs = load_jobs(spec, folder, labels, kinds)
@@ -92,6 +95,7 @@ def build_experiment(
         faults=faults,
         jobs=jobs,
         replays=replays,
+        logs=load_logs(spec, folder),
         protocol=protocol,
         folder=folder.absolute(),
         title=title,

@@ -115,7 +115,7 @@ def _sink_node(experiment: Experiment) -> NodePlan:
     if experiment.unending:
         from gateway.ingest.intake.plain_sink import ValidatingSink
 
-        make = partial(ValidatingSink, _limits(experiment.spec))
+        make = partial(ValidatingSink, _limits(experiment.sized_spec))
     else:
         audit_s = _read_back_at_s(experiment, experiment.topology.sink)
         make = partial(Sink, audit_s, whole_pictures=bool(experiment.jobs))
@@ -138,7 +138,7 @@ def _gateway_config(experiment: Experiment, device: str) -> GatewayConfig:
     sinks = experiment.topology.sinks
     routing = experiment.gateways[device]
     config = GatewayConfig(
-        limits=_limits(spec),
+        limits=_limits(experiment.sized_spec),
         routing=routing,
         retention=retention_of(spec, experiment.gateways, device),
         upstream_timeout_s=experiment.timing.upstream_timeout_s(device, forwards_to(routing)),

@@ -35,6 +35,7 @@ from topologies.network.topology import Topology
 from topologies.planning.airtime import HEADER_BYTES
 from topologies.planning.brokers import brokers_of
 from topologies.planning.gateways import gateways_of
+from topologies.planning.sensing.logs import burst_bytes
 from topologies.planning.sensing.replays import Replay
 from topologies.planning.sensing.sensors import sensors_of
 from topologies.planning.timing.crystals import Crystals, in_step_with_timer
@@ -52,6 +53,7 @@ from topologies.spec.architectures.star import StarOptions
 from topologies.spec.model import Spec
 from topologies.spec.options import ARCHITECTURES, QUEUE_OPTIONS, OffloadOptions, UnconfirmedOptions
 from topologies.spec.profiles import device_profile
+from topologies.spec.sensor_logs import Log, with_log_sizes
 from topologies.spec.sun import sun_of
 from topologies.spec.tables.protocols import PROTOCOL
 from underlay.faults import TimedFault
@@ -103,6 +105,8 @@ class Experiment(msgspec.Struct, frozen=True, dict=True):
     """Replaces the spec's sensors in a network that resumes from saved data, or to vary their phases."""
     replays: Mapping[int, Replay] = {}
     """The files of the spec's sensors, by the sensor's position."""
+    logs: Mapping[int, Log] = {}
+    """Likewise for the sensors with `trigger = "file"`."""
     protocol: ProtocolSource | None = None
     """The user's protocol, if the architecture is one."""
     folder: Path = Path()
@@ -191,6 +195,7 @@ class Experiment(msgspec.Struct, frozen=True, dict=True):
             self.sun,
             read_together,
             drifts_ppm,
+            self.logs,
         )
         crystals = Crystals(self.spec, self.topology.planned, sources)
         sources = {device: crystals.sensors(device, sensors) for device, sensors in sources.items()}
@@ -267,17 +272,25 @@ class Experiment(msgspec.Struct, frozen=True, dict=True):
     @cached_property
     def _device_queues(self) -> dict[str, int]:
         default_bytes = self.default_capacity(QUEUE_BYTES)
-        return {device.name: device.queue_bytes or default_bytes for device in self.topology.network.devices}
+        return {
+            device.name: device.queue_bytes or default_bytes + burst_bytes(self.sources.get(device.name, ()))
+            for device in self.topology.network.devices
+        }
 
     @cached_property
     def all_queues_bytes(self) -> int:
         """What a device needs to hold the full queues of all sources."""
         return sum(map(self.queue_bytes, self.sources))
 
+    @cached_property
+    def sized_spec(self) -> Spec:
+        """The spec with the largest size of each log as its `payload_bytes`."""
+        return with_log_sizes(self.spec, self.logs)
+
     def default_capacity(self, usual_bytes: int) -> int:
         """Scale a buffer to the size of the pictures, which it must not evict before they are passed on."""
         factor = 1
-        for sensor in self.spec.sensor:
+        for sensor in self.sized_spec.sensor:
             for_payload = ceil((sensor.payload_bytes or 0) / _USUAL_PAYLOAD_BYTES_MAX)
             factor = max(factor, for_payload, _BUFFER_FACTORS[sensor.pictures])
         return usual_bytes * factor
@@ -377,7 +390,7 @@ class Experiment(msgspec.Struct, frozen=True, dict=True):
     def timing(self) -> StorageTiming:
         from topologies.planning.timing.storage_timing import StorageTiming
 
-        return StorageTiming(self.spec, self.topology, self.detours, live=self.unending)
+        return StorageTiming(self.sized_spec, self.topology, self.detours, live=self.unending)
 
     @cached_property
     def gateways(self) -> Mapping[str, Routing]:

@@ -299,7 +299,7 @@ def _sensor_units(experiment: Experiment) -> dict[str, str]:
     """The unit of each kind. A kind has no unit if its sensors may disagree."""
     units: dict[str, str] = {}
     for n, sensor in enumerate(experiment.spec.sensor):
-        own = experiment.replays[n].units if sensor.file else {sensor.kind: sensor.value_unit}
+        own = experiment.replays[n].units if n in experiment.replays else {sensor.kind: sensor.value_unit}
         for kind, unit in own.items():
             units[kind] = unit if units.get(kind, unit) == unit else ""
     return units

@@ -7,7 +7,7 @@ Start with `model`, which has the keys, and `reader`, which turns TOML into a `S
 - Which architectures exist, with which options? `options`, `architectures`, `variants`.
 - Which of them are compared by default? `contenders`.
 - Why is a spec refused? `validation`, `limits`.
-- How long is a run without `duration_s`? `length`.
+- How long is a run without `duration_s`? `length`. What follows from a camera's log? `sensor_logs`.
 - What may `--set` abbreviate? `shorthands`. Text such as "10m" is read by `underlay.durations`.
 - Which devices and edges does a network have? `shapes`, `named_shapes` or `files` make a `layout`.
   `shape_base` attaches its sink, and `graph` analyses it.

@@ -223,7 +223,7 @@ class DeviceSettings(Table, frozen=True, kw_only=True):
     queue_bytes: Annotated[int, msgspec.Meta(ge=1)] | None = None
     """Payload bytes of its own observations that a device can keep, in every architecture. A larger queue
     outlasts a longer outage. Default: 4 MB, or 16 MB with `large` and 32 MB with `huge` pictures;
-    at least 4 MB for each started MiB of `sensor.payload_bytes`."""
+    at least 4 MB for each started MiB of `sensor.payload_bytes`. A log adds its busiest hour."""
     enforce_profile: bool | None = None
     """Whether both fabrics enforce the profile's CPU share and disk."""
     disk: str | None = None
@@ -282,13 +282,13 @@ class SensorSettings(Table, frozen=True, kw_only=True):
 
     kind: SensorKind = ""
     """A bundled kind, or any other name, whose values are then invented.
-    With `file`, one of the file's kinds; by default all of them."""
-    period_s: Annotated[float, msgspec.Meta(ge=1e-3, le=1e8)]
-    """The time between two observations of one device."""
+    With a `file` of readings, one of the file's kinds; by default all of them."""
+    period_s: Annotated[float, msgspec.Meta(ge=1e-3, le=1e8)] = msgspec.field(default_factory=float)
+    """The time between two observations of one device. It is required, except that a log sets its own."""
     devices: Globs = "cam*"
     """The default means all birdhouses if no name is like `cam1`. `*` omits sinks and storage hosts."""
     file: str | None = None
-    """A table of readings to replay, one per period. The name is relative to the spec."""
+    """A table of readings to replay, one per period, or a log (see `trigger`). It is relative to the spec."""
     columns: dict[str, str] | str | None = None
     """Which column of `file` is which, such as `{ device = "entity_id", value = "state" }`."""
     table: TableOptions | None = None
@@ -299,8 +299,9 @@ class SensorSettings(Table, frozen=True, kw_only=True):
     """Maximum random delay of each observation after its scheduled time. At most `period_s`."""
     payload_bytes: Annotated[int, msgspec.Meta(ge=1, le=PAYLOAD_BYTES_MAX)] | None = None
     """Replaces the data with this many random bytes, which jobs and routes cannot read as a value."""
-    trigger: Literal["timer", "motion"] = "timer"
-    """With `motion`, observations come at random times (a Poisson process), on average every `period_s`."""
+    trigger: Literal["timer", "motion", "file"] = "timer"
+    """With `motion`, observations come at random times (a Poisson process), on average every `period_s`.
+    With `file`, each row of `file` is sent once, at its own time, with its size or else `payload_bytes`."""
     deadline_s: PositiveSeconds | None = None
     """The deadline of this kind, in place of the run's. It may be shorter or longer."""
     urgent: bool = False
@@ -315,6 +316,11 @@ class SensorSettings(Table, frozen=True, kw_only=True):
     curve: Curve = "smooth"
     """How invented values change. `on-off` gives 0 or 1, and keeps a state for ten periods on average.
     `counter` never falls, and gives whole numbers unless it has a `unit`."""
+
+    @property
+    def is_log(self) -> bool:
+        """Whether its file gives the times and sizes of its observations, and no values."""
+        return self.trigger == "file"
 
     @property
     def describes_values(self) -> bool:

@@ -43,6 +43,7 @@ from topologies.spec.options import OFFLOAD, PLAIN, OffloadOptions
 from topologies.spec.own_names import with_sensors_on_all_birdhouses
 from topologies.spec.profiles import AUTO
 from topologies.spec.retired import remove_retired
+from topologies.spec.sensor_logs import Log, load_logs, with_log_periods
 from topologies.spec.shapes import Geometric
 from topologies.spec.stated import ExistingEnds
 from topologies.spec.stored import (
@@ -193,13 +194,14 @@ def parse_spec(
 
         # 5. Choose the length, and fit the default deadline and warm-up into it. Only then can times be
         # checked. A network that stays up has no length.
+        logs = _logs(draft, folder)
         if not unending and draft.spec.is_plain:
             if draft.has_default_length and not draft.errors:
                 draft.spec = with_plain_length(draft.spec)
             check_times(draft)
         elif not unending:
             if draft.has_default_length and not draft.errors:
-                draft.spec = _with_default_length(draft.spec, folder, fabric, architectures)
+                draft.spec = _with_default_length(draft.spec, folder, fabric, architectures, logs)
             draft.spec = with_fitted_defaults(draft.spec, draft.raw)
             # A run that stayed short may end before a fault. Its stored spec must be valid too.
             check_times(draft, late_faults=draft.has_default_length or _repeats_a_run(draft, written))
@@ -214,6 +216,8 @@ def parse_spec(
         # 7. Fill in the remaining defaults. The replay speed depends on the length from step 5.
         spec = _with_placement_seed(draft.spec, written.get("seed", Spec().seed))
         spec = _with_existing_ends(spec, raw)
+        if logs:
+            spec = with_log_periods(spec, logs)
         if spec.is_plain:
             return msgspec.structs.replace(spec, sensor=(), architectures=(PLAIN,))
         if draft.written("replay_speed") is None and not is_time_lapse(spec, unending=unending):
@@ -274,11 +278,25 @@ def _corrected_draft(raw: dict[str, Any]) -> Draft:
     return draft
 
 
-def _with_default_length(spec: Spec, folder: Path, fabric: str | None, architectures: Sequence[str]) -> Spec:
+def _logs(draft: Draft, folder: Path) -> dict[int, Log]:
+    """The logs of a valid spec. A stored one states all that follows from them, and opens without them."""
+    if draft.errors:
+        return {}
+    try:
+        return load_logs(draft.spec, folder)
+    except InputError as error:
+        if draft.has_default_length or not all(sensor.period_s for sensor in draft.spec.sensor):
+            draft.errors.append(error)
+        return {}
+
+
+def _with_default_length(
+    spec: Spec, folder: Path, fabric: str | None, architectures: Sequence[str], logs: dict[int, Log]
+) -> Spec:
     """Choose `duration_s` for the fabric and the architectures that will really run."""
     to_run = msgspec.structs.replace(spec, architectures=tuple(architectures) or spec.architectures)
     real_time = (fabric or spec.fabric.default) == "mininet"
-    duration_s = default_duration_s(to_run, folder, real_time=real_time)
+    duration_s = default_duration_s(to_run, folder, logs, real_time=real_time)
     return with_time_for_jobs(msgspec.structs.replace(spec, duration_s=duration_s), real_time=real_time)
 
 

@@ -48,40 +48,28 @@ class Replay(msgspec.Struct, frozen=True):
     """The lengths of the shortest and the longest series."""
 
     def assigned(self, devices: Sequence[str]) -> Iterator[tuple[str, str, RecordedSeries]]:
-        """Assign the file's series to the devices, and yield (device, kind, series).
-
-        A device replays the series that has its name. The other devices take the remaining series in turn.
-        """
-        recorded_name_of = self._recorded_names(devices)
+        """Assign the file's series to the devices, and yield (device, kind, series)."""
+        file_devices = dict.fromkeys(series.device for group in self.series.values() for series in group)
+        recorded_name_of = recorded_names(devices, file_devices)
         for kind, kind_series in self.series.items():
             by_name = {series.device: series for series in kind_series}
             for device, name in recorded_name_of.items():
                 if name in by_name:
                     yield device, kind, by_name[name]
 
-    def _recorded_names(self, devices: Sequence[str]) -> dict[str, str]:
-        """For each device of the network, choose the device in the file that it replays."""
-        file_devices: dict[str, None] = {}
-        for kind_series in self.series.values():
-            for series in kind_series:
-                file_devices[series.device] = None
-        by_plain_name = {plain_name(name): name for name in file_devices}
-        matches = {
-            device: by_plain_name[plain_name(device)]
-            for device in devices
-            if plain_name(device) in by_plain_name
-        }
-        matched_names = set(matches.values())
-        unmatched_names = [name for name in file_devices if name not in matched_names]
-        # If every name in the file is matched, the other devices reuse all of them.
-        spare_names = cycle(unmatched_names or file_devices)
-        recorded_name_of: dict[str, str] = {}
-        for device in devices:
-            if device in matches:
-                recorded_name_of[device] = matches[device]
-            else:
-                recorded_name_of[device] = next(spare_names)
-        return recorded_name_of
+
+def recorded_names(devices: Sequence[str], file_devices: Collection[str]) -> dict[str, str]:
+    """For each device of the network, choose the device in the file that it replays.
+
+    A device replays the one that has its name. The other devices take the remaining ones in turn.
+    """
+    by_plain_name = {plain_name(name): name for name in file_devices}
+    matches = {device: by_plain_name.get(plain_name(device)) for device in devices}
+    matched_names = set(matches.values())
+    unmatched_names = [name for name in file_devices if name not in matched_names]
+    # If every name in the file is matched, the other devices reuse all of them.
+    spare_names = cycle(unmatched_names or file_devices)
+    return {device: next(spare_names) if name is None else name for device, name in matches.items()}
 
 
 def load_replay(sensor: SensorSettings, key: str, folder: Path) -> Replay:
@@ -125,7 +113,7 @@ def unit_diagnostics(
     for n, sensor in enumerate(sensors):
         if n in replays:
             sensor_units = replays[n].units
-        elif sensor.payload_bytes:
+        elif sensor.payload_bytes or sensor.is_log:
             continue
         else:
             sensor_units = {sensor.kind: sensor.value_unit}

@@ -56,4 +56,4 @@ def in_step_with_timer(sensor: SensorConfig) -> SensorConfig:
 
 def _has_phase(sensor: SensorConfig) -> bool:
     timer = sensor.timer or sensor  # Sensors on one timer drift together.
-    return not sensor.on_motion and sensor.jitter_s < timer.period_s
+    return not sensor.on_motion and sensor.log is None and sensor.jitter_s < timer.period_s

@@ -8,12 +8,15 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from topologies.formats import seconds
 from topologies.spec.length.effort import simulation_s
 from topologies.spec.length.load import busy_window_ends_s
 from topologies.spec.length.needs import triggered_outages_s, window_ends_s
 from topologies.spec.length.outline import Outline
 from topologies.spec.model import JOB_TIME_RATIO, Spec
+from topologies.spec.sensor_logs import Log, window_end_s
 from topologies.spec.validation.timing import with_job_overtime
+from underlay.errors import InputError
 
 WAIT_S_MAX = 300.0
 """The longest default run on Mininet."""
@@ -23,8 +26,9 @@ _DURATION_S_MAX = 1e8
 _SHORTEST = Spec()
 
 
-def default_duration_s(spec: Spec, folder: Path, *, real_time: bool) -> float:
+def default_duration_s(spec: Spec, folder: Path, logs: dict[int, Log], *, real_time: bool) -> float:
     """The length of a valid spec's run. `real_time` is for Mininet. File names are relative to `folder`."""
+    spec = replace(spec, sensor=tuple(sensor for sensor in spec.sensor if not sensor.is_log))
     outline = Outline(spec, folder)
     start_s, stop_s = _SHORTEST.counted_s
     # A long warm-up or deadline must not use up the usual window.
@@ -42,7 +46,20 @@ def default_duration_s(spec: Spec, folder: Path, *, real_time: bool) -> float:
         fitting = bisect_right(
             longer_s, SIMULATION_S_MAX, key=lambda length_s: simulation_s(spec, outline, length_s)
         )
-    return float(max(longer_s[:fitting], default=_SHORTEST.duration_s))
+    length_s = float(max(longer_s[:fitting], default=_SHORTEST.duration_s))
+    if not logs:
+        return length_s
+    # A log is replayed whole, whatever the wait.
+    end_s = window_end_s(spec, logs)
+    limit_s = WAIT_S_MAX if real_time else _DURATION_S_MAX
+    if end_s + cooldown_s > limit_s:
+        run = "a default run on Mininet" if real_time else "a run"
+        raise InputError(
+            f"the log needs {seconds(end_s + cooldown_s)}, but {run} lasts at most {seconds(limit_s)}",
+            key="duration_s",
+            hint="set it to replay only the beginning, or keep fewer rows in the file",
+        )
+    return max(length_s, float(ceil(end_s + cooldown_s)))
 
 
 def with_time_for_jobs(spec: Spec, *, real_time: bool) -> Spec:

@@ -39,6 +39,14 @@ def check_rules(draft: Draft) -> None:
         errors.check(check_plain, spec)
     for key, sensor in draft.tables("sensor").items():
         errors.check(_check_sensor, sensor, key)
+    if (
+        (draft.written("replay_speed") or 1) != 1
+        and draft.knows("sensor")
+        and any(sensor.is_log for sensor in spec.sensor)
+    ):
+        errors.append(
+            InputError("a log is replayed at its own speed", key="replay_speed", hint="remove the key")
+        )
     # `Spec` checks flows and programs too, but only if all their values are valid.
     for name, rule in (("device", _check_battery), ("traffic", check_flow), ("program", check_program)):
         for key, table in draft.tables(name).items():
@@ -89,9 +97,13 @@ def unknown_architecture(spec: Spec, name: str, key: str) -> InputError:
 
 
 def _check_sensor(sensor: SensorSettings, key: str) -> None:
-    if sensor.file:
+    if not sensor.period_s and not sensor.is_log:
+        raise InputError("is missing", key=f"{key}.period_s")
+    if sensor.file and not sensor.is_log:
         return
-    if sensor.columns or sensor.table:
+    if not sensor.file and sensor.is_log:
+        raise InputError("is missing", key=f"{key}.file", hint='trigger = "file" requires it')
+    if not sensor.file and (sensor.columns or sensor.table):
         raise InputError("is missing", key=f"{key}.file", hint="`columns` and `table` require it")
     if not sensor.kind:
         raise InputError("is missing", key=f"{key}.kind")

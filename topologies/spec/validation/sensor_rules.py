@@ -31,7 +31,9 @@ def with_plain_kinds(spec: Spec) -> Spec:
     """Spell a kind such as `CO2` or `Soil moisture` as that heading in a replayed file would be spelled."""
     sensors = []
     for sensor in spec.sensor:
-        is_heading = not sensor.file and sensor.kind.isascii() and not KIND.match(sensor.kind)
+        is_heading = (
+            (sensor.is_log or not sensor.file) and sensor.kind.isascii() and not KIND.match(sensor.kind)
+        )
         kind = plain_name(sensor.kind) if is_heading else sensor.kind
         sensors.append(replace(sensor, kind=kind or sensor.kind))
     return replace(spec, sensor=tuple(sensors))
@@ -100,7 +102,7 @@ def _check_payload(sensor: SensorSettings, key: str) -> None:
     if has_valid_kind and sensor.pictures != "small" and sensor.kind != "photograph":
         hint = 'remove the key, or set kind = "photograph"'
         raise InputError(f"a {sensor.kind} sensor takes no pictures", key=f"{key}.pictures", hint=hint)
-    selects_data = sensor.file or sensor.pictures != "small"
+    selects_data = (sensor.file and not sensor.is_log) or sensor.pictures != "small"
     if sensor.payload_bytes and selects_data:
         other = "file" if sensor.file else "pictures"
         problem = f"would replace the data that `{other}` selects"
@@ -113,6 +115,10 @@ def _check_trigger(sensor: SensorSettings, key: str) -> None:
     hint = "remove the key"
     if on_motion and sensor.file:
         raise InputError("a file's readings have their own times", key=f"{key}.trigger", hint=hint)
+    if sensor.is_log:
+        for name in ("jitter_s", "daylight_only", "unit", "pictures"):
+            if getattr(sensor, name) != getattr(SensorSettings(), name):
+                raise InputError("a log has its own times and sizes", key=f"{key}.{name}", hint=hint)
     if on_motion and is_motion:
         raise InputError("motion is irregular already", key=f"{key}.trigger", hint=hint)
     if sensor.jitter_s and (is_motion or on_motion):
@@ -120,6 +126,6 @@ def _check_trigger(sensor: SensorSettings, key: str) -> None:
 
 
 def _check_jitter(sensor: SensorSettings, key: str) -> None:
-    if sensor.jitter_s > sensor.period_s:
+    if sensor.jitter_s > sensor.period_s and not sensor.is_log:
         problem = f"{sensor.jitter_s:g} s is longer than the period"
         raise InputError(problem, key=f"{key}.jitter_s", hint=f"use at most period_s = {sensor.period_s:g}")

@@ -173,6 +173,10 @@ def _check(experiment: Experiment) -> None:
         if power and power.unmetered and settings.board_mw is None:
             problem = f"the battery life of {device.name} is unknown: {power.unmetered_problem}"
             raise InputError(problem, key="device", hint=power.unmetered_hint)
+    for n in experiment.logs:
+        hint = 'use trigger = "motion", with the mean period and size of the log'
+        problem = "a lifetime study needs a steady workload, and a log ends"
+        raise InputError(problem, key=f"sensor[{n}].trigger", hint=hint)
     start_s, stop_s = spec.counted_s
     period_s = max(sensor.period_s for sensor in spec.sensor)
     if stop_s - start_s < period_s:
