@@ -143,8 +143,8 @@ def compare(
             `Comparison.robustness` whether the winner changes. A single seed becomes five in the simulation.
         tune: also try up to eight changes to each architecture. `Comparison.tuning` has the result, and
             `Comparison.tuned` its runs. A single seed becomes three.
-        figure: the column of `summary.csv` that a sweep's curves show. The default is the key figures.
-        plot: an SVG, PNG or PDF file for the chart of a sweep.
+        figure: the column of `summary.csv` that the answer, the table and a sweep's curves show.
+        plot: an SVG, PNG or PDF file for the chart that `Comparison.plot` draws.
 
     Other arguments and errors are as in `run`. Finished runs survive an interrupt or a failed run.
     """
@@ -159,7 +159,7 @@ def compare(
     if figure or plot:
         from topologies.running.sweep_plot import check_chart  # imports numpy
 
-        check_chart(settings, plot, out)
+        check_chart(settings, figure, plot, out)
 
     def plan(settings: Settings, seeds: int) -> list[Case]:
         with showing_planning(say):

@@ -657,6 +657,11 @@ def named(name: str, own: Iterable[str] = ()) -> Figure | None:
     return columns.get(name) or columns.get(stem + of)
 
 
+def is_latency(name: str) -> bool:
+    """Whether the column is a percentile of the observations' latency, of one kind or of all."""
+    return name.partition("_of_")[0] in (Delivery.latency_p50_s.name, Delivery.latency_p99_s.name)
+
+
 def row_of(summary: object) -> dict[str, Any]:
     """A run's row of `summary.csv`."""
     # A run without `--kill` has none of that section's columns.

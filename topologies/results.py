@@ -12,6 +12,7 @@ import msgspec
 from topologies import comparison_index
 from topologies.comparison_index import CaseRecord as CaseRecord  # noqa: PLC0414
 from topologies.explaining.why import Why
+from topologies.figures import is_latency
 from topologies.formats import csv_text, short_key
 from topologies.manifest import Manifest
 from topologies.metrics import Summary, SurvivalCurve, read_summary
@@ -26,7 +27,7 @@ from topologies.reporting.tuning import Tuning, read_tuning
 from topologies.samples import read_samples
 from topologies.study_folders import refuse_study
 from underlay.diagnostics import Diagnostic
-from underlay.errors import InputError
+from underlay.errors import InputError, unknown
 from underlay.support.files import writing
 from underlay.tracing.trace import Record, read_trace
 
@@ -147,12 +148,15 @@ class Run(Displayed):
         Without a path, return a matplotlib figure, which a notebook draws in the cell.
         `figure` is the name of one figure, such as `rtt_ms`, or one of its columns. The default is all.
         `store` or `job` draws that time line instead. A run without samples draws both by default.
+        A latency column draws the latency's distribution, as in `Comparison.plot`.
         """
         from topologies.reporting.charts.samples import chosen_samples, samples_figure  # imports matplotlib
 
         run = self._shown()[0]
         if draw := _time_lines([run], figure, by_default=not run.manifest.own_figures):
             return _plotted(draw, path, "lanes")
+        if run.manifest.has_sensors and (is_latency(figure) if figure else not run.manifest.own_figures):
+            return _plotted(_latency_chart([run], figure), path, "latency")
         return _plotted(partial(samples_figure, [run], chosen_samples(run, figure)), path, "samples")
 
     def _chart(self) -> Chart | None:
@@ -280,10 +284,12 @@ class Comparison(Displayed):
         return data_frame(self.table())
 
     def plot(self, path: Path | str | None = None, figure: str | None = None) -> Any:
-        """Save the chart of a sweep as an SVG, PNG or PDF file, from the stored runs. Raises InputError.
+        """Save a chart as an SVG, PNG or PDF file, from the stored runs. Raises InputError.
 
         Without a path, return a matplotlib figure, which a notebook draws in the cell.
-        `figure` is the column of `summary.csv` that the curves show. The default is the key figures.
+        `figure` is the column of `summary.csv` that a sweep's curves show. The default is the key figures.
+        Without a sweep, the chart is the distribution of each kind's latency. A latency column, such as
+        `latency_p50_s_of_photograph`, selects its kind.
         The name of a program's figure, such as `rtt_ms`, draws its samples over time for the first seed.
         `store` or `job` draws that time line. A comparison without a sweep draws both by default.
         """
@@ -299,6 +305,8 @@ class Comparison(Displayed):
         rows = [run.row for run in shown]
         if draw_lanes := _time_lines(shown, figure, by_default=not swept_keys(rows)):
             return _plotted(draw_lanes, path, "lanes")
+        if not swept_keys(rows) and (not figure or is_latency(figure)):
+            return _plotted(_latency_chart(shown, figure), path, "latency")
         return plot_sweep(rows, self.folder, path, figure)
 
     def survivability(self) -> tuple[SurvivalCurve, ...]:
@@ -341,6 +349,25 @@ def plot_sweep(rows: Sequence[RunRow], folder: Path, path: Path | str | None, fi
         hint = f"the runs are in {folder}"
         raise InputError("no valid run has a figure to draw", key="--plot", hint=hint)
     return _plotted(partial(sweep_figure, panels, sweep.series), path, "sweep")
+
+
+def _latency_chart(shown: Sequence[ShownRun], figure: str | None) -> Callable[..., Any]:
+    """What draws the latency of the kind that `figure` names, or of each kind. Raises InputError."""
+    from topologies.reporting.charts.distributions import LatencyCurves, charted_kinds  # imports matplotlib
+    from topologies.reporting.charts.sweep_figure import latency_figure
+    from topologies.reporting.grouping import architectures, counted
+
+    most_victims = max(run.row.k for run in shown)
+    summaries = counted([run.summary.called(run.row.name) for run in shown if run.row.k == most_victims])
+    kinds = charted_kinds(summaries)
+    _, _, chosen = (figure or "").partition("_of_")
+    if not kinds:
+        hint = "it needs observations, and the traces of runs from earlier releases"
+        raise InputError("there is no latency to draw", key="--plot", hint=hint)
+    if chosen and chosen not in kinds:
+        raise unknown("kind of data", chosen, kinds, "--figure")
+    by_kind = {kind: LatencyCurves(summaries, kind) for kind in ([chosen] if chosen else kinds)}
+    return partial(latency_figure, by_kind, list(architectures(summaries)))
 
 
 def _time_lines(

@@ -14,7 +14,18 @@ from collections.abc import Iterable, Iterator, Sequence
 from math import inf
 from typing import NamedTuple
 
-from topologies.figures import Age, Changes, Clients, Cost, Delivery, Figure, Flows, StorageCost, Viewers
+from topologies.figures import (
+    COLUMNS,
+    Age,
+    Changes,
+    Clients,
+    Cost,
+    Delivery,
+    Figure,
+    Flows,
+    StorageCost,
+    Viewers,
+)
 from topologies.metrics.summary import Summary
 from topologies.metrics.verdict import STATES
 from topologies.ranking import contenders as figures
@@ -30,6 +41,7 @@ from topologies.ranking.contenders import (
 from topologies.ranking.ties import tied
 from topologies.reporting import flows
 from topologies.reporting.answer.clients import only_clients
+from topologies.reporting.answer.contest import DEADLINE_TIE
 from topologies.reporting.answer.decision import decide, deciding_criteria
 from topologies.reporting.answer.finishing import travelling_rates
 from topologies.reporting.answer.programs import is_own, main_criteria, own_figures
@@ -38,6 +50,8 @@ from topologies.reporting.power import is_about_batteries, is_about_months, mont
 from topologies.reporting.rows import PARTIAL, estimate_range
 
 KINDS_MAX = 4
+APART_FACTOR = 2
+"""Kinds whose median latencies differ by more than this factor get their own rows. A rule of thumb."""
 _INFINITE = "∞"
 """A latency percentile that falls among the observations that did not arrive."""
 _OF_GENERATED = Delivery.delivery_ratio.label
@@ -124,6 +138,9 @@ def entries(
         key = figures.BYTES.key if chosen.key == Cost.air_bytes_per_delivered.name else chosen.key
         judged = not is_own(chosen, runs)
         rows = _with_deciding(rows, hardest_hit, chosen._replace(column=key), priority=-1, judged=judged)
+        after = next((n for n, row in enumerate(rows, 1) if row.key == key), 0)
+        if after and not figures.swept_keys(runs) and key != decide(runs).rate.key:  # the rate has its own
+            rows[after:after] = _interval(hardest_hit, chosen, priority=0)
     return [*rows, *_verdicts(hardest_hit)]
 
 
@@ -194,11 +211,9 @@ def _network_and_storage(contenders: Sequence[Contender], summaries: Sequence[Su
     for rate in travelling_rates(contenders)[:KINDS_MAX]:
         kind = textwrap.shorten(rate.kind, 24, placeholder="…")
         yield from _entry(f"travelling {kind} on time", contenders, rate, priority=0)
-    yield from _fates(contenders)
-    yield from _entry(
-        Delivery.latency_p50_s.label, contenders, figures.LATENCY, priority=0 if finishes else 2
-    )
-    yield from _entry(Delivery.latency_p99_s.label, contenders, figures.TAIL_LATENCY, priority=4)
+    yield from _fates(contenders, priority=3 if kinds_apart(contenders) else 2)  # the kinds need a row more
+    yield from _latency(Delivery.latency_p50_s, contenders, priority=0 if finishes else 2)
+    yield from _latency(Delivery.latency_p99_s, contenders, priority=4)
     yield from _entry("mean age at the sink", contenders, compared(Age.age_mean_s), priority=7)
     yield from _entry("longest handover gap", contenders, figures.HANDOVER, priority=1)
     yield from _entry(
@@ -224,10 +239,37 @@ def _network_and_storage(contenders: Sequence[Contender], summaries: Sequence[Su
     yield from _store(contenders, demotion=3)
 
 
-def _fates(contenders: Sequence[Contender]) -> Iterator[Entry]:
+def kinds_apart(contenders: Sequence[Contender]) -> list[str]:
+    """The kinds of data, the slowest first, if their median latencies differ much. Otherwise empty."""
+    kinds = figures.kinds_of(contenders, figures.LATENCY)
+    for contender in contenders:
+        medians_s = [rank.mean for kind in kinds for rank in ranked([contender], kind)]
+        negligible_s = DEADLINE_TIE * max(
+            (run.row.get("deadline_s") or 0 for run in contender.runs), default=0
+        )
+        if medians_s and max(medians_s) > APART_FACTOR * min(medians_s) + negligible_s:
+            return [kind.kind for kind in sorted(kinds, key=lambda kind: -_total(contenders, kind))][
+                :KINDS_MAX
+            ]
+    return []
+
+
+def _latency(column: Figure, contenders: Sequence[Contender], priority: int) -> Iterator[Entry]:
+    """A row for each kind if they differ much, because the pooled latency is that of the most numerous."""
+    kinds = kinds_apart(contenders)
+    if not kinds:
+        yield from _entry(column.label, contenders, compared(column), priority)
+    for kind in kinds:
+        figure = compared(COLUMNS[f"{column.name}_of_"], kind=kind)
+        label = f"{column.label}, {textwrap.shorten(kind, 24, placeholder='…')}"
+        is_extreme = kind in (kinds[0], kinds[-1])
+        yield from _entry(label, contenders, figure, priority if is_extreme else priority + 1)
+
+
+def _fates(contenders: Sequence[Contender], priority: int) -> Iterator[Entry]:
     """What became of the observations that were not on time, the most common fate first."""
     most_common, *others = sorted(_FATES, key=lambda fate: -_total(contenders, compared(fate)))
-    yield from _counts(contenders, [most_common], priority=2)
+    yield from _counts(contenders, [most_common], priority)
     yield from _counts(contenders, others, priority=3)
 
 
@@ -345,6 +387,10 @@ def _with_interval(
     label: str, contenders: Sequence[Contender], figure: Criterion, priority: int
 ) -> Iterator[Entry]:
     yield from _entry(label, contenders, figure, priority)
+    yield from _interval(contenders, figure, priority + 1)
+
+
+def _interval(contenders: Sequence[Contender], figure: Criterion, priority: int) -> Iterator[Entry]:
     estimates = [_counted(contender).estimate(figure) for contender in contenders]
     if not any(estimate and estimate.basis in ("sample", "exact") for estimate in estimates):
         return
@@ -354,7 +400,7 @@ def _with_interval(
             cells.append("–")
         else:
             cells.append(_WITHOUT_INTERVAL.get(estimate.basis) or estimate_range(estimate, figure.format))
-    yield Entry("  95 % CI", cells, priority + 1)
+    yield Entry("  95 % CI", cells, priority)
 
 
 def _kinds(contenders: Sequence[Contender], delivery: Criterion) -> Iterator[Entry]:

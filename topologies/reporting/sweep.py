@@ -161,7 +161,7 @@ class Sweep:
             column = figures.named(entry.key)
             if entry.priority > _PRIORITY_MAX or entry.key in chosen:
                 continue
-            if entry.key in known:
+            if entry.key in known and not known[entry.key].kind:
                 chosen[entry.key] = known[entry.key]._replace(noun=entry.label)
             elif column and column.better and column.label and not column.rare:
                 chosen[entry.key] = chosen_figure(entry.key)

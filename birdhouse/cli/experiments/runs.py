@@ -43,7 +43,8 @@ FigureOption = Annotated[
     str | None,
     typer.Option(
         metavar="NAME",
-        help="The column of summary.csv that a sweep's curves show. With the name of a program's figure, "
+        help="The column of summary.csv that the table and a sweep's curves show. Without a sweep, "
+        "latency_p50_s_of_KIND makes --plot draw that kind's latency. With the name of a program's figure, "
         "--plot draws its samples over time, for a sweep or a single run. With `store` or `job`, it draws "
         "that time line.",
         rich_help_panel=STUDIES,
@@ -53,7 +54,7 @@ PlotOption = Annotated[
     Path | None,
     typer.Option(
         metavar="FILE",
-        help="Save a sweep's chart, a run's samples or its time lines as an .svg, .png or .pdf file.",
+        help="Save an .svg, .png or .pdf chart of a sweep, each kind's latency, samples or time lines.",
         rich_help_panel=STUDIES,
     ),
 ]

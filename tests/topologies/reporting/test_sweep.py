@@ -163,9 +163,10 @@ def test_invalid_runs_alone_give_no_chart():
 @pytest.mark.parametrize(
     ("options", "message"),
     [
-        ({"plot": "a.svg", "settings": {}}, "needs a sweep"),
+        ({"plot": "a.svg", "figure": "late", "settings": {}}, "needs a sweep"),
         ({"plot": "a.gif"}, "unknown image format"),
         ({"plot": "absent/a.svg"}, "no such folder"),
+        ({"figure": "latency_p50_s_of_foto"}, "there is no kind of data 'foto'"),
         ({"figure": "verdict"}, "there is no figure"),
     ],
 )

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from topologies import figures
 from topologies.formats import seconds
 from topologies.ranking.contenders import Contender, Criterion, RunRow, compared, grouped, runs_of, swept_keys
-from topologies.reporting.answer.phrases import naming_in_words, sentence
+from topologies.reporting.answer.phrases import mean_of_each, naming_in_words, sentence
 from topologies.reporting.answer.sweep import values_of
 from topologies.reporting.swept_keys import key_words, value_words
 from topologies.reporting.swept_values import are_numbers
@@ -106,6 +106,8 @@ def chosen_result(rows: Sequence[RunRow], chosen: str | None) -> list[str]:
         figure = compared(column, chosen, chosen.removeprefix(column.name))
     if figure is None:
         return []
+    if len(field) > 1 and not swept_keys(rows):
+        return [f"{chosen} is {', '.join(mean_of_each(field, figure)) or 'not measured'}."]
     course = _change(field, figure) if len(field) > 1 else f"is {_text(field[0], figure)}"
     return [f"{_range(field)}{chosen} {course}."]
 

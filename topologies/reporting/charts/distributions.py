@@ -34,23 +34,52 @@ Floats = NDArray[np.float64]
 ROWS_MAX = 36
 
 
-def latency(summaries: Sequence[Summary], palette: Palette) -> str:
-    """Draw the latency CDF over all scheduled pairs, so that it meets the deadline at the on-time rate."""
+class LatencyCurves:
+    """The latency CDF of each run, for one kind of data or for all kinds together.
+
+    It covers all scheduled pairs. A curve therefore meets the deadline at the on-time rate, and stays below 1
+    by the share that never arrived.
+    """
+
+    def __init__(self, summaries: Sequence[Summary], kind: str | None = None) -> None:
+        summaries = [run for run in summaries if kind is None or kind in run.ledger.by_kind]
+        self.deadlines_s = sorted({run.run.deadline_s for run in summaries})
+        positive_s = [
+            latency_s for run in summaries for latency_s in _quantiles_s(run, kind) if latency_s > 0
+        ]
+        high = 1.4 * max(positive_s + self.deadlines_s)
+        preferred_low = max(1e-3, min(positive_s, default=0.01) / 2)
+        # Start early enough to show every deadline and a factor of 10.
+        low = min(preferred_low, self.deadlines_s[0] / 2, high / 10)
+        self.grid_s = np.geomspace(low, high, 300)
+        self.shares: dict[str, Floats] = {}
+        """By architecture, with a row for each run and a column for each latency of `grid_s`."""
+        self.last_arrival_s: dict[str, float] = {}
+        for name, runs in architectures(summaries).items():
+            self.shares[name] = np.array([_cumulative(run, kind, self.grid_s) for run in runs])
+            self.last_arrival_s[name] = max(max(_quantiles_s(run, kind), default=low) for run in runs)
+
+
+def charted_kinds(summaries: Sequence[Summary]) -> list[str]:
+    """The kinds of data whose latency can be drawn. An old run without its trace lacks their quantiles."""
+    if any(kind.expected and not kind.quantiles_s for run in summaries for kind in run.by_kind.values()):
+        return []
+    return sorted(
+        {kind for run in summaries for kind, fates in run.ledger.by_kind.items() if fates.scheduled}
+    )
+
+
+def latency(summaries: Sequence[Summary], palette: Palette, kind: str | None = None, number: int = 0) -> str:
+    """Draw `LatencyCurves`. Each chart of a page needs its own `number`."""
     right_px = label_margin_px([f"{name} 99.9 %" for name in architectures(summaries)], 480)
     canvas = Canvas(480, 300, left=44, right=right_px, top=22, bottom=42)
     axes = canvas.axes
-    positive_s = [quantile_s for quantile_s in _finite_quantiles_s(summaries) if quantile_s > 0]
-    deadlines_s = sorted({summary.run.deadline_s for summary in summaries})
-    high = 1.4 * max(positive_s + deadlines_s)
-    preferred_low = max(1e-3, min(positive_s, default=0.01) / 2)
-    # Start early enough to show every deadline and a factor of 10.
-    low = min(preferred_low, deadlines_s[0] / 2, high / 10)
-    grid = np.geomspace(low, high, 300)
-    for name, runs in architectures(summaries).items():
-        curves = np.array([_cumulative(run, grid) for run in runs])
-        mean = curves.mean(axis=0)
-        range_band(axes, grid, curves, palette[name])
-        last_s = max(_finite_quantiles_s(runs), default=low)
+    curves = LatencyCurves(summaries, kind)
+    grid = curves.grid_s
+    for name, shares in curves.shares.items():
+        mean = shares.mean(axis=0)
+        range_band(axes, grid, shares, palette[name])
+        last_s = curves.last_arrival_s[name]
         drawn = grid <= last_s
         final = mean[-1]
         pattern = palette.pattern(name)
@@ -58,22 +87,25 @@ def latency(summaries: Sequence[Summary], palette: Palette) -> str:
         ys = np.append(mean[drawn], final)
         canvas.line(xs, ys, color=palette[name], linewidth=2.2, linestyle=pattern.linestyle)
         # A dotted line continues the curve from the last arrival to the right edge.
-        axes.plot([last_s, high], [final, final], color=palette[name], linewidth=1, linestyle=(0, (1, 2.5)))
+        axes.plot([last_s, grid[-1]], [final, final], color=palette[name], lw=1, linestyle=(0, (1, 2.5)))
         canvas.dot(last_s, final, name, palette, size_px=5)
         canvas.label_end(float(final), f"{name} {percent(float(final))}", palette[name])
-    for deadline_s in deadlines_s:
+    for deadline_s in curves.deadlines_s:
         axes.axvline(deadline_s, color=MUTED, linewidth=1, linestyle=(0, (4, 3)))
-    word = "deadlines" if len(deadlines_s) > 1 else "deadline"
-    axes.text(deadlines_s[-1], 1.06, word, color=MUTED, fontsize=SMALL_PX, ha="center")
-    canvas.log_axis(axes.xaxis, low, high, SECONDS)
+    word = "deadlines" if len(curves.deadlines_s) > 1 else "deadline"
+    axes.text(curves.deadlines_s[-1], 1.06, word, color=MUTED, fontsize=SMALL_PX, ha="center")
+    canvas.log_axis(axes.xaxis, grid[0], grid[-1], SECONDS)
     canvas.percent_axis()
     canvas.label_x("latency from observation to first arrival")
-    return canvas.svg("latency", "Cumulative distribution of latency, undelivered included", palette)
+    return canvas.svg(
+        f"latency{number or ''}", "Cumulative distribution of latency, undelivered included", palette
+    )
 
 
-def _finite_quantiles_s(runs: Sequence[Summary]) -> list[float]:
-    quantiles_s = [quantile_s for run in runs for quantile_s in run.delivery.quantiles_s]
-    return [quantile_s for quantile_s in quantiles_s if quantile_s is not None]
+def _quantiles_s(run: Summary, kind: str | None) -> list[float]:
+    """The finite quantiles of the latency, which are the first ones."""
+    delivery = run.by_kind.get(kind) if kind else run.delivery
+    return [latency_s for latency_s in delivery.quantiles_s if latency_s is not None] if delivery else []
 
 
 def tradeoff(summaries: Sequence[Summary], palette: Palette, *, against: str) -> str:
@@ -288,19 +320,19 @@ def _value_axis(axes: Axes, highest: float, units: Units, infinity: float | None
         axes.set_xticks([*ticks, infinity], [*(tick_text(tick, units) for tick in ticks), "∞"])
 
 
-def _cumulative(run: Summary, grid: Floats) -> Floats:
+def _cumulative(run: Summary, kind: str | None, grid: Floats) -> Floats:
     """Share of the scheduled pairs delivered within each latency of `grid`."""
-    known = [(q, i / QUANTILES) for i, q in enumerate(run.delivery.quantiles_s) if q is not None]
-    if not known:
+    latencies_s = _quantiles_s(run, kind)
+    if not latencies_s:
         return np.zeros_like(grid)
-    xs = np.array([latency_s for latency_s, _ in known])
-    shares = np.array([share for _, share in known])
-    cumulative: Floats = np.interp(grid, xs, shares, left=0.0)
+    delivery, fates = (
+        (run.by_kind[kind], run.ledger.by_kind[kind]) if kind else (run.delivery, run.ledger.fates)
+    )
+    cumulative: Floats = np.interp(grid, latencies_s, np.arange(len(latencies_s)) / QUANTILES, left=0.0)
     # The last arrival falls between two stored quantiles, so end at the exact share.
-    cumulative[grid >= xs[-1]] = run.delivery.ratio_ever
+    cumulative[grid >= latencies_s[-1]] = delivery.ratio_ever
     # The quantiles cover only the observations that were generated.
-    generated = run.delivery.expected
-    return cumulative * (generated / (generated + run.ledger.fates.never_made))
+    return cumulative * (delivery.expected / (delivery.expected + fates.never_made))
 
 
 def range_band(axes: Axes, xs: Floats, runs: Floats, colour: str, *, step: bool = False) -> None:

@@ -1,4 +1,4 @@
-"""Draws a sweep's panels together in one figure, for print and for editing.
+"""Draws a sweep's panels, or the latency of each kind of data, in one figure for print and for editing.
 
 The figure has its printed size, so its text needs no scaling. Series differ in their markers and dashes,
 because a page may be grey. Markers are hollow, so that those of equal values all stay visible. Each series is
@@ -7,7 +7,8 @@ one labelled line of its axes, which a user can restyle.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from math import ceil, inf, nan
 from textwrap import fill
 
@@ -16,15 +17,18 @@ from matplotlib.figure import Figure
 from matplotlib.layout_engine import ConstrainedLayoutEngine
 from matplotlib.lines import Line2D
 
+from topologies.reporting.charts.distributions import LatencyCurves, range_band
 from topologies.reporting.charts.images import PAGE_INCHES, add_fallback_fonts
-from topologies.reporting.charts.palette import GRID, ImagePalette
+from topologies.reporting.charts.palette import GRID, MUTED, ImagePalette
 from topologies.reporting.charts.sweep_axes import label_cells, scale_x, scale_y, side_by_side
 from topologies.reporting.charts.sweeps import Curves, Panel, WinnerMap
+from topologies.reporting.charts.ticks import log_ticks
 from topologies.reporting.swept_values import are_numbers, value_text
 
 TEXT_PT = 8.0
 _LETTER_INCHES = 0.62 * TEXT_PT / 72
 _LINE_INCHES = 1.3 * TEXT_PT / 72
+_PANEL_INCHES = PAGE_INCHES / 2
 _CURVES_INCHES = 2.0
 """The height of a panel of curves."""
 _Y_LABELS_INCHES = 0.7
@@ -44,27 +48,68 @@ def sweep_figure(
     if maps:
         _draw_maps(figure, maps, palette)
     else:
-        _draw_curves(figure, [panel for panel in panels if isinstance(panel, Curves)], palette)
+        curves = [panel for panel in panels if isinstance(panel, Curves)]
+        _draw_grid(figure, [(panel.title, partial(_curves, panel, palette)) for panel in curves])
     add_fallback_fonts(figure)
     return figure
 
 
-def _draw_curves(figure: Figure, panels: Sequence[Curves], palette: ImagePalette) -> None:
+def latency_figure(
+    by_kind: Mapping[str, LatencyCurves], series: Sequence[str], new_figure: Callable[..., Figure] = Figure
+) -> Figure:
+    """A panel with the distribution of the latency for each kind of data."""
+    figure = new_figure(dpi=120, layout=ConstrainedLayoutEngine(hspace=0.06, wspace=0.04))
+    palette = ImagePalette(series)
+    _draw_grid(figure, [(kind, partial(_latency, curves, palette)) for kind, curves in by_kind.items()])
+    add_fallback_fonts(figure)
+    return figure
+
+
+def _draw_grid(figure: Figure, panels: Sequence[tuple[str, Callable[[Axes], dict[str, Line2D]]]]) -> None:
+    """Each panel is a title, and a function that draws it and returns the line of each series."""
     columns = min(2, len(panels))
     rows = ceil(len(panels) / columns)
-    panel_inches = PAGE_INCHES / 2
     keys: dict[str, Line2D] = {}
-    for number, panel in enumerate(panels, 1):
-        axes = _add_axes(figure, (rows, columns, number), panel.title, panel_inches)
-        keys = _curves(axes, panel, palette, panel_inches) | keys
-    width_inches = columns * panel_inches
+    for number, (title, draw) in enumerate(panels, 1):
+        keys = draw(_add_axes(figure, (rows, columns, number), title, _PANEL_INCHES)) | keys
+    width_inches = columns * _PANEL_INCHES
     legend_inches = add_legend(figure, keys, width_inches)
     figure.set_size_inches(width_inches, rows * _CURVES_INCHES + legend_inches)
 
 
-def _curves(axes: Axes, panel: Curves, palette: ImagePalette, width_inches: float) -> dict[str, Line2D]:
-    """Return the line of each series."""
-    xs = scale_x(axes, panel.x, (width_inches - _Y_LABELS_INCHES) / _LETTER_INCHES)
+def _latency(curves: LatencyCurves, palette: ImagePalette, axes: Axes) -> dict[str, Line2D]:
+    grid_s = curves.grid_s
+    drawn = {}
+    for number, (name, shares) in enumerate(curves.shares.items()):
+        marker, dashes, _ = palette.pattern(name)
+        range_band(axes, grid_s, 100 * shares, palette[name])
+        (drawn[name],) = axes.plot(grid_s, 100 * shares.mean(axis=0), label=name, color=palette[name], lw=1.2)
+        # Each series has its markers elsewhere, so that equal curves all stay visible.
+        spacing = (0.2 * (number + 0.5) / len(curves.shares), 0.2)
+        drawn[name].set(linestyle=dashes, marker=marker, markersize=4.5, fillstyle="none", markevery=spacing)
+    for deadline_s in curves.deadlines_s:
+        axes.axvline(deadline_s, color=MUTED, linewidth=0.8)
+        text = f"deadline {deadline_s:g} s"
+        axes.annotate(
+            text,
+            (deadline_s, 0),
+            (-2, 5),
+            textcoords="offset points",
+            rotation=90,
+            ha="right",
+            size=TEXT_PT - 1,
+        )
+    axes.set(xscale="log", xlim=(grid_s[0], grid_s[-1]), xlabel="Latency (s)")
+    axes.set(ylim=(-2, 103), yticks=range(0, 101, 25), ylabel="Delivered (% of scheduled)")
+    ticks = log_ticks(grid_s[0], grid_s[-1])
+    axes.set_xticks(ticks, [f"{tick:g}" for tick in ticks])
+    axes.tick_params(axis="x", which="minor", labelbottom=False)
+    axes.grid(axis="y", color=GRID, linewidth=0.5)
+    return drawn
+
+
+def _curves(panel: Curves, palette: ImagePalette, axes: Axes) -> dict[str, Line2D]:
+    xs = scale_x(axes, panel.x, (_PANEL_INCHES - _Y_LABELS_INCHES) / _LETTER_INCHES)
     infinity = scale_y(axes, panel.on_y_axis(), panel.unit)
     axes.grid(axis="y", color=GRID, linewidth=0.5)
     drawn = {}

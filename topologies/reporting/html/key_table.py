@@ -9,7 +9,7 @@ from topologies.figures import Cost, Delivery, Figure, Roaming, Storage
 from topologies.metrics.failures.outage_names import describe_outage
 from topologies.metrics.failures.outages import Outage, overlapping
 from topologies.metrics.summary import Summary
-from topologies.ranking.contenders import RunRow
+from topologies.ranking.contenders import RunRow, contenders_of
 from topologies.reporting.answer.decision import Harm, decide
 from topologies.reporting.grouping import (
     architectures,
@@ -19,6 +19,7 @@ from topologies.reporting.grouping import (
     span,
     tier_kinds,
 )
+from topologies.reporting.key_figures import kinds_apart
 from topologies.reporting.power import is_about_batteries, monthly_data_label
 from topologies.reporting.rows import Line, Spread
 
@@ -83,6 +84,10 @@ def _delivery_headline(rows: Sequence[Line], k: int) -> Line | None:
 
 def _general_rows(rows: Sequence[Line], summaries: Sequence[Summary], *, power_is_stated: bool) -> list[Line]:
     general = _pick(rows, Delivery.latency_p50_s, Cost.air_bytes_per_delivered)
+    kinds = kinds_apart(contenders_of(_run_rows(summaries)))
+    if kinds:
+        by_kind = [row for kind in kinds for row in rows if row.key == Delivery.latency_p50_s_of_.name + kind]
+        general = by_kind + _pick(rows, Cost.air_bytes_per_delivered)
     if not general:  # nothing was observed
         general = _pick(rows, Cost.load_max_over_mean, Cost.energy_mean_j)
     if any(summary.finished for summary in summaries):
@@ -113,12 +118,16 @@ def _availability(summaries: Sequence[Summary]) -> Line:
     return Line(figure.label, better=None, format=figure.unit.format, spreads=spreads, part=Storage.title)
 
 
-def _storage_failed(summaries: Sequence[Summary]) -> bool:
-    """Whether the on-time rate at the sink would hide that storage did worse."""
-    rows = [
+def _run_rows(summaries: Sequence[Summary]) -> list[RunRow]:
+    return [
         RunRow(summary.run.architecture, settings={}, seed=summary.run.seed, weight=1.0, row=summary.row)
         for summary in summaries
     ]
+
+
+def _storage_failed(summaries: Sequence[Summary]) -> bool:
+    """Whether the on-time rate at the sink would hide that storage did worse."""
+    rows = _run_rows(summaries)
     return any(
         harm in (Harm.NOTHING_STORED, Harm.UNAVAILABLE, Harm.STORED_LATE) for harm in decide(rows).harmed
     )

@@ -361,6 +361,11 @@ def _charts(
         width_px = _OPENING_CHART_PX if key == opening else time_charts.PAGE_PX
         drawings[key] = draw(compared, palette, width_px)
     drawings["latency"] = charts.latency(compared, palette)
+    kinds = charts.charted_kinds(compared)
+    if len(kinds) > 1:
+        drawings["kinds"] = {
+            kind: charts.latency(compared, palette, kind, n) for n, kind in enumerate(kinds, 1)
+        }
     drawings["front_latency"] = charts.tradeoff(compared, palette, against="latency")
     if killed:
         harmed = [summary for summary in killed if summary.survivors.k]
