@@ -93,7 +93,7 @@ def latency(summaries: Sequence[Summary], palette: Palette, kind: str | None = N
     for deadline_s in curves.deadlines_s:
         axes.axvline(deadline_s, color=MUTED, linewidth=1, linestyle=(0, (4, 3)))
     word = "deadlines" if len(curves.deadlines_s) > 1 else "deadline"
-    axes.text(curves.deadlines_s[-1], 1.06, word, color=MUTED, fontsize=SMALL_PX, ha="center")
+    axes.text(curves.deadlines_s[-1], 1.06, word, color=MUTED, fontsize=SMALL_PX, ha="right")
     canvas.log_axis(axes.xaxis, grid[0], grid[-1], SECONDS)
     canvas.percent_axis()
     canvas.label_x("latency from observation to first arrival")

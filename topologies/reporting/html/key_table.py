@@ -86,8 +86,9 @@ def _general_rows(rows: Sequence[Line], summaries: Sequence[Summary], *, power_i
     general = _pick(rows, Delivery.latency_p50_s, Cost.air_bytes_per_delivered)
     kinds = kinds_apart(contenders_of(_run_rows(summaries)))
     if kinds:
-        by_kind = [row for kind in kinds for row in rows if row.key == Delivery.latency_p50_s_of_.name + kind]
-        general = by_kind + _pick(rows, Cost.air_bytes_per_delivered)
+        columns = (Delivery.scheduled_ratio_of_, Delivery.latency_p50_s_of_)
+        keys = {column.name + kind for column in columns for kind in kinds}
+        general = [row for row in rows if row.key in keys] + _pick(rows, Cost.air_bytes_per_delivered)
     if not general:  # nothing was observed
         general = _pick(rows, Cost.load_max_over_mean, Cost.energy_mean_j)
     if any(summary.finished for summary in summaries):
