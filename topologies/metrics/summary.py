@@ -397,7 +397,7 @@ def summary_of(trace: TraceData, analysis: DeliveryAnalysis | None = None) -> Su
         delivery=delivered,
         storage=delivered if to_sink is pairs else delivery(to_sink),
         tier=tier(trace, analysis.stalls, in_storage),
-        by_kind={kind: delivery(kind_pairs, quantiles=False) for kind, kind_pairs in pairs.by_kind().items()},
+        by_kind={kind: delivery(kind_pairs) for kind, kind_pairs in pairs.by_kind().items()},
         age=age(curves, start_s, stop_s, threshold_s=manifest.deadline_s),
         traffic=traffic(trace, pairs, ping_bytes(trace, analysis.accounts.reachability)),
         links=link_traffic(trace.usage),

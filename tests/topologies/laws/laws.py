@@ -36,8 +36,10 @@ from tests.topologies.reporting.time_lines import drawn_s
 from topologies.metrics.ledger.causes import FRAME_LOSSES
 from topologies.metrics.ledger.reasons import faults_of
 from topologies.metrics.ledger.totals import FATES
+from topologies.reporting.charts.distributions import LatencyCurves, charted_kinds
 from topologies.reporting.charts.store_lanes import DOWN, LEADS, PRIMARY, UNAVAILABLE
 from topologies.reporting.charts.time_charts import on_time_series
+from topologies.reporting.grouping import or_infinity
 from topologies.reporting.playback.section import playback_section
 from topologies.reporting.shown_runs import shown_runs
 from topologies.reporting.time_lines import store_charts
@@ -126,6 +128,33 @@ def fates_add_up(case, runs):
     assert (fates.on_time, fates.late) == (delivery.on_time, delivery.late)
     assert fates.under_way + fates.lost + fates.no_path == delivery.undelivered
     assert sum(reason.count for reason in ledger.reasons) == fates.scheduled - fates.on_time
+
+
+def the_kinds_add_up_to_the_pooled_figures(case, runs):
+    """Counts add up. A pooled rate or quantile lies between those of the kinds."""
+    summary = runs.of(case.spec()).summary
+    for fate in FATES:
+        counts = [getattr(fates, fate) for fates in summary.ledger.by_kind.values()]
+        assert sum(counts) == getattr(summary.ledger.fates, fate), fate
+    kinds = [kind for kind in summary.by_kind.values() if kind.expected]
+    for count in ("expected", "on_time", "late", "undelivered"):
+        assert sum(getattr(kind, count) for kind in kinds) == getattr(summary.delivery, count), count
+    for pooled_s, *kinds_s in zip(
+        summary.delivery.quantiles_s, *(kind.quantiles_s for kind in kinds), strict=True
+    ):
+        assert min(map(or_infinity, kinds_s)) <= or_infinity(pooled_s) <= max(map(or_infinity, kinds_s))
+    row = summary.row
+    for column in ("scheduled_ratio", "latency_p50_s", "latency_p99_s") if kinds else ():
+        values = [or_infinity(row[key]) for key in row if key.startswith(f"{column}_of_")]
+        assert min(values) <= or_infinity(row[column]) <= max(values), column
+
+
+def each_kinds_curve_ends_at_the_share_that_arrived(case, runs):
+    summary = runs.of(case.spec()).summary
+    for kind in charted_kinds([summary]):
+        fates = summary.ledger.by_kind[kind]
+        ((curve,),) = LatencyCurves([summary], kind).shares.values()
+        assert curve[-1] == pytest.approx((fates.on_time + fates.late) / fates.scheduled), kind
 
 
 def each_window_of_the_chart_is_a_plain_count(case, runs):
@@ -421,6 +450,8 @@ LAWS = (
     a_healthy_network_is_safe_and_complete,
     harmless_features_cost_little,
     fates_add_up,
+    the_kinds_add_up_to_the_pooled_figures,
+    each_kinds_curve_ends_at_the_share_that_arrived,
     each_window_of_the_chart_is_a_plain_count,
     nearly_every_miss_has_a_reason,
     cooldown_only_settles_what_was_under_way,

@@ -8,10 +8,13 @@ from msgspec.structs import replace
 
 import topologies
 from tests.topologies.reporting.rows import run
+from topologies.formats import seconds
 from topologies.ranking.contenders import contenders_of
 from topologies.reporting.charts.distributions import charted_kinds
 from topologies.reporting.key_figures import entries
+from topologies.reporting.rows import estimate_range
 from topologies.reporting.sweep import chosen_figure
+from topologies.statistics.estimates import mean_of
 from underlay.errors import InputError
 
 SITE = {
@@ -21,7 +24,7 @@ SITE = {
     "links": {"radio": {"profile": "wifi-good", "rate_kbps": 400}},
     "sensor": [
         {"kind": "photograph", "payload_bytes": 30_000, "period_s": 4},
-        {"kind": "temperature", "period_s": 1},
+        {"kind": "temperature", "period_s": 1, "deadline_s": 0.3},
     ],
     "fault": [{"kind": "crash", "device": "cam1", "at_s": 25}],
 }
@@ -50,7 +53,7 @@ def test_the_short_table_shows_kinds_apart_if_they_differ_much(slow_s, latencies
 def test_a_chosen_figure_has_its_interval():
     rows = table([4, 5, 6], chosen_figure("latency_p50_s_of_photograph"))
     after = rows[rows.index(("latency p50, photograph", "5 s")) + 1]
-    assert after == ("  95 % CI", "2.5–7.5 s")  # 5 ± 4.30 / √3
+    assert after == ("  95 % CI", estimate_range(mean_of([4, 5, 6]), seconds))
 
 
 @pytest.fixture(scope="module")
@@ -69,14 +72,15 @@ def comparison(tmp_path_factory):
 def test_a_curve_meets_the_deadline_at_the_on_time_rate_of_its_kind(comparison):
     panels = comparison.plot().axes
     assert [axes.get_title() for axes in panels] == ["photograph", "temperature"]
-    for axes in panels:
+    for axes, deadline_s in zip(panels, (5, 0.3), strict=True):
+        assert [text.get_text() for text in axes.texts] == [f"deadline {deadline_s} s"]
         assert axes.get_xlabel() == "Latency (s)"
         lines = {line.get_label(): line for line in axes.lines}
-        for name, summary in zip(comparison.names(), comparison.summaries, strict=True):
-            fates = summary.ledger.by_kind[axes.get_title()]
+        for name, result in zip(comparison.names(), comparison.runs, strict=True):
+            fates = result.summary.ledger.by_kind[axes.get_title()]
             latencies_s, percent = lines[name].get_data()
-            assert 0.5 < fates.ratio < 0.9
-            assert np.interp(5, latencies_s, percent) == pytest.approx(100 * fates.ratio, abs=0.5)
+            assert 0.2 < fates.ratio < 0.9
+            assert np.interp(deadline_s, latencies_s, percent) == pytest.approx(100 * fates.ratio, abs=0.5)
             arrived = (fates.on_time + fates.late) / fates.scheduled
             assert np.interp(inf, latencies_s, percent) == pytest.approx(100 * arrived)
 
@@ -100,6 +104,6 @@ def test_the_report_and_the_plot_have_each_kind(comparison):
 
 @pytest.mark.experiment
 def test_a_summary_without_the_quantiles_of_kinds_gets_no_false_curve(comparison):
-    summary = comparison.summaries[0]
+    summary = comparison.runs[0].summary
     old = {kind: replace(delivery, quantiles_s=()) for kind, delivery in summary.by_kind.items()}
     assert charted_kinds([replace(summary, by_kind=old)]) == []

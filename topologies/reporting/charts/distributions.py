@@ -43,7 +43,8 @@ class LatencyCurves:
 
     def __init__(self, summaries: Sequence[Summary], kind: str | None = None) -> None:
         summaries = [run for run in summaries if kind is None or kind in run.ledger.by_kind]
-        self.deadlines_s = sorted({run.run.deadline_s for run in summaries})
+        kinds = [kind] if kind else [name for run in summaries for name in run.ledger.by_kind]
+        self.deadlines_s = sorted({run.run.deadlines.of(name) for run in summaries for name in kinds or [""]})
         positive_s = [
             latency_s for run in summaries for latency_s in _quantiles_s(run, kind) if latency_s > 0
         ]

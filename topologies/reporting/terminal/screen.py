@@ -30,6 +30,7 @@ from topologies.metrics.ledger.profile_loss import assumed_loss
 from topologies.metrics.summary import Summary
 from topologies.notebook_view import location_note
 from topologies.ranking.contenders import Contender, contenders_of, delivery_figure, naming, ranked
+from topologies.ranking.elimination import worst_kind_first
 from topologies.reporting import late_runs
 from topologies.reporting.answer import lorawan
 from topologies.reporting.answer.clients import THROUGHPUT, only_clients
@@ -523,7 +524,7 @@ def _by_delivery(contenders: Sequence[Contender]) -> list[int]:
     runs = [run for contender in contenders for run in contender.runs]
     most_victims = max(run.k for run in runs)
     compared = [contender.with_victims(most_victims).without_invalid() for contender in contenders]
-    figure = THROUGHPUT if only_clients(runs) else delivery_figure(runs)
+    figure = THROUGHPUT if only_clients(runs) else worst_kind_first(compared, delivery_figure(runs))[0]
     places = {rank.name: n for n, rank in enumerate(ranked(compared, figure))}
     last_place = len(places)  # for contenders that lack the figure
     return sorted(range(len(contenders)), key=lambda n: places.get(contenders[n].name, last_place))
