@@ -38,8 +38,10 @@ def ours(hosts: int) -> Times:
     """A star of TAP links."""
     from underlay.emulation.mininet.links import TapLink
     from underlay.emulation.mininet.net import Network
+    from underlay.links.link import LinkSpec
 
-    return _timed(lambda: Network(topo=_star(hosts), link=TapLink))
+    spec = LinkSpec(rate_kbps=10_000)
+    return _timed(lambda: Network(topo=_star(hosts, model=(spec, spec)), link=TapLink))
 
 
 def planned(hosts: int) -> Times:
@@ -60,7 +62,7 @@ def planned(hosts: int) -> Times:
         with net.batch():
             hub = net.addHost("hub", ip=None)
             for name in names:
-                net.addLink(hub, net.addHost(name, ip=None), model=spec)
+                net.addLink(hub, net.addHost(name, ip=None), model=(spec, spec))
             configure_unnumbered(net, addresses, routes)
         return net
 
@@ -72,7 +74,7 @@ def stock(hosts: int) -> Times:
     from underlay.emulation.mininet.upstream import Mininet, TCLink
 
     Mininet.inited = True
-    return _timed(lambda: Mininet(topo=_star(hosts), link=TCLink, controller=None))
+    return _timed(lambda: Mininet(topo=_star(hosts, bw=10), link=TCLink, controller=None))
 
 
 def main(arguments: list[str] | None = None) -> None:
@@ -140,14 +142,14 @@ def _await_the_kernel() -> None:
     witness.close()
 
 
-def _star(hosts: int) -> Any:
+def _star(hosts: int, **link: Any) -> Any:
     from underlay.emulation.mininet.upstream import Topo
 
     class Star(Topo):
         def build(self, **_: Any) -> None:
             hub = self.addHost("hub")
             for number in range(1, hosts + 1):
-                self.addLink(hub, self.addHost(f"h{number}"), bw=10)
+                self.addLink(hub, self.addHost(f"h{number}"), **link)
 
     return Star()
 

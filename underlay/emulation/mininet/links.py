@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from typing import Any, Protocol
 
 from underlay.emulation.mininet import upstream
@@ -12,7 +12,6 @@ from underlay.errors import InputError
 from underlay.kernel import rtnetlink
 from underlay.kernel.tap import open_tap
 from underlay.links.spec import LinkSpec
-from underlay.links.tc_queue import tc_queue
 
 
 class Interface(upstream.Intf):
@@ -190,7 +189,7 @@ class VethLink(_NamespaceLink):
             raise InputError(
                 f"a plain veth link does not support {', '.join(refused)}",
                 key=f"{node1}-{node2}",
-                hint="use TapLink or NetemLink",
+                hint="use cls=TCLink",
             )
         super().__init__(node1, node2, **params)
 
@@ -232,14 +231,14 @@ class TapLink(_NamespaceLink):
         node1: Any,
         node2: Any,
         *,
+        model: tuple[LinkSpec, LinkSpec],
         name: str | None = None,
         **params: Any,
     ) -> None:
-        """`split_specs` documents `params`. Raises InputError if one is unsupported or out of range."""
         self.name = name or f"{node1}-{node2}"
         self.fd_a = self.fd_b = -1
-        (self.forward, self.backward), rest = split_specs(self.name, params)
-        super().__init__(node1, node2, **rest)
+        self.forward, self.backward = model
+        super().__init__(node1, node2, **params)
 
     def makeIntfPair(
         self,
@@ -314,83 +313,12 @@ class TapChannel:
         self.fds.clear()
 
 
-def split_specs(name: str, params: Mapping[str, Any]) -> tuple[tuple[LinkSpec, LinkSpec], dict[str, Any]]:
-    """Split the parameters of link `name` into a spec for each direction and the remaining parameters.
-
-    `params` has either `model` (one spec or a pair) or TCLink's `bw` (Mbit/s), `delay` and `jitter`
-    (`"5ms"`), `loss` (percent) and `max_queue_size` (frames). `params1` and `params2` apply to the direction
-    that leaves the respective interface.
-    """
-    common = dict(params)
-    model = common.pop("model", None)
-    params1 = common.pop("params1", None) or {}
-    params2 = common.pop("params2", None) or {}
-    forward_params = {**common, **params1}
-    backward_params = {**common, **params2}
-    if model is None:
-        model = tc_spec(forward_params, name), tc_spec(backward_params, name)
-    elif not isinstance(model, tuple):
-        model = model, model
-    rest = _without_limits(common)
-    rest["params1"] = _without_limits(forward_params)
-    rest["params2"] = _without_limits(backward_params)
-    return model, rest
-
-
-def tc_spec(params: Mapping[str, Any], name: str) -> LinkSpec:
-    """TCLink's parameters as a spec.
-
-    Raises InputError, naming link `name`, for a value that is out of range or cannot be read.
-    """
-    impossible = sorted(key for key in _UNSUPPORTED if params.get(key))
-    if impossible:
-        raise InputError(
-            f"emulated links do not support {', '.join(impossible)}",
-            key=name,
-            hint=f"known: {', '.join(_TC_LIMITS)}",
-        )
-    settings = {key: params[key] for key in _TC_LIMITS if params.get(key) is not None}
-    fields: dict[str, Any] = {key: int(limit) for key, limit in tc_queue(params).items()}
-    if "bw" in settings:
-        fields["rate_kbps"] = float(settings["bw"]) * 1e3
-    if "loss" in settings:
-        fields["loss_ratio"] = float(settings["loss"]) / 100.0
-    for key in ("delay", "jitter"):
-        if key in settings:
-            fields[f"{key}_ms"] = _time_ms(settings[key], f"{name}: {key}")
-    try:
-        return LinkSpec(**fields)
-    except ValueError as problem:
-        raise InputError(str(problem), key=name) from problem
-
-
-def _time_ms(text: str, key: str) -> float:
-    number = str(text).rstrip("nmusec")
-    unit = str(text)[len(number) :]
-    try:
-        return float(number) * _MS_PER[unit]
-    except (ValueError, KeyError):
-        raise InputError(
-            f"cannot read the time {text!r}", key=key, hint='use "5ms", "1.5s" or "100us"'
-        ) from None
-
-
-def _without_limits(params: Mapping[str, Any]) -> dict[str, Any]:
-    return {key: value for key, value in params.items() if key not in _LIMITS}
-
-
 def _skip_move(*_: object, **__: object) -> None:
     """Replaces Mininet's `moveIntf`, because the interface is already in its namespace."""
 
 
-_TC_LIMITS = ("bw", "delay", "jitter", "loss", "max_queue_size")
-_TC_MECHANISMS = ("use_htb", "use_hfsc", "use_tbf", "gro", "txo", "rxo")
-"""These options change nothing but the queue's limit."""
-_UNSUPPORTED = ("enable_ecn", "enable_red", "latency_ms", "speedup")
-_LIMITS = frozenset((*_TC_LIMITS, *_TC_MECHANISMS, *_UNSUPPORTED))
-_MS_PER = {
-    **dict.fromkeys(("s", "sec", "secs"), 1e3),
-    **dict.fromkeys(("ms", "msec", "msecs"), 1.0),
-    **dict.fromkeys(("us", "usec", "usecs"), 1e-3),
-}
-"""The units of time that tc reads."""
+_LIMITS = frozenset((
+    "bw", "delay", "jitter", "loss", "max_queue_size", "latency_ms", "speedup", "enable_ecn", "enable_red",
+    "use_htb", "use_hfsc", "use_tbf", "gro", "txo", "rxo",
+))  # fmt: skip
+"""The parameters of Mininet's `TCLink`, which its other links ignore silently."""

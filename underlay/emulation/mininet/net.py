@@ -198,16 +198,6 @@ class Network(upstream.Mininet):
         """The links that need the ether."""
         return [link for link in self.links if isinstance(link, TapLink)]
 
-    def descriptors(self) -> list[int]:
-        """Return all open descriptors in the order in which to close them: TAPs first."""
-        fds = []
-        for link in self.tap_links:
-            fds += [link.fd_a, link.fd_b]
-        for channel in self.channels:
-            fds.extend(channel.fds.values())
-        fds += [node.namespace.fd for node in self._own_nodes()]
-        return [fd for fd in fds if fd >= 0]
-
     def _adopt(self, node: Any) -> Any:
         """Include a new node in the current batch, if there is one."""
         if self._building and isinstance(node, NamespaceNode):

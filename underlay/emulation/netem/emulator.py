@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 from underlay.access.transceiver import Transceivers, fitted_radios, wait_max_s
 from underlay.emulation.ether.hops import HopTotals
 from underlay.emulation.mininet.hosts import namespace_of
-from underlay.emulation.mininet.links import VethLink, split_specs
+from underlay.emulation.mininet.links import VethLink
 from underlay.emulation.mininet.net import Network
 from underlay.emulation.netem import qdisc
 from underlay.errors import InputError
@@ -39,12 +39,20 @@ class NetemLink(VethLink):
     Raises InputError for a spec that netem does not support, and NetlinkError if the kernel has no netem.
     """
 
-    def __init__(self, node1: Any, node2: Any, *, name: str | None = None, **params: Any) -> None:
+    def __init__(
+        self,
+        node1: Any,
+        node2: Any,
+        *,
+        model: tuple[LinkSpec, LinkSpec],
+        name: str | None = None,
+        **params: Any,
+    ) -> None:
         self.name = name or f"{node1}-{node2}"
-        (self.forward, self.backward), rest = split_specs(self.name, params)
+        self.forward, self.backward = model
         for spec in (self.forward, self.backward):
             qdisc.check_supported(spec, self.name)
-        super().__init__(node1, node2, **rest)
+        super().__init__(node1, node2, **params)
         for interface, spec in ((self.intf1, self.forward), (self.intf2, self.backward)):
             # One segment at a time, as on a wire: netem would delay and lose 64 KiB of TCP as one frame.
             one_by_one = rtnetlink.set_link(interface.index, segments_max=1)

@@ -11,6 +11,7 @@ import sys
 import textwrap
 import time
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -33,6 +34,7 @@ from underlay.emulation.mininet.upstream import (
 from underlay.errors import InputError, Unavailable
 from underlay.kernel.namespace import Namespace
 from underlay.kernel.rtnetlink import NetlinkError, set_link
+from underlay.links.spec import LinkSpec
 
 pytestmark = pytest.mark.emulation
 
@@ -354,7 +356,8 @@ def test_an_error_in_the_middle_of_building_leaves_nothing() -> None:
         Network(topo=LinearTopo(4), host=Faulty)
     with pytest.raises(InputError, match="does not support bw, loss"):
         Network(topo=Limited())
-    with pytest.raises(ZeroDivisionError), Network(topo=Limited(), link=TapLink):
+    tap = partial(TapLink, model=(LinkSpec(), LinkSpec()))
+    with pytest.raises(ZeroDivisionError), Network(topo=SingleSwitchTopo(2), link=tap):
         raise ZeroDivisionError
 
 

@@ -3,19 +3,18 @@
 from __future__ import annotations
 
 import os
-import re
 import select
 import threading
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
-from math import inf
+from functools import partial
 from typing import Any
 
 import pytest
 
 from underlay.emulation.mininet.hosts import short_name
-from underlay.emulation.mininet.links import Interface, TapChannel, TapLink, VethLink, tc_spec
+from underlay.emulation.mininet.links import Interface, TapChannel, TapLink, VethLink
 from underlay.emulation.mininet.net import Network
 from underlay.emulation.mininet.unnumbered import configure_unnumbered, replace_routes, route_table
 from underlay.errors import InputError
@@ -23,6 +22,8 @@ from underlay.links.link import LinkSpec
 from underlay.network import Device, Link
 from underlay.network import Network as Plan
 from underlay.paths.routes import Routes, shortest_paths
+
+TAP = partial(TapLink, model=(LinkSpec(), LinkSpec()))
 
 
 @pytest.mark.parametrize(
@@ -42,51 +43,16 @@ def test_a_name_is_kept_if_it_fits_and_else_shortened_the_same_way_each_time(
     assert len(short) <= 15
 
 
-@pytest.mark.parametrize(
-    ("params", "spec"),
-    [
-        ({}, LinkSpec(rate_kbps=inf)),
-        ({"bw": 1, "use_tbf": True}, LinkSpec(rate_kbps=1000, queue_bytes=30_000)),
-        ({"bw": 10}, LinkSpec(rate_kbps=10_000, queue_packets=1000)),
-        ({"bw": 0.5, "max_queue_size": 20, "use_htb": True}, LinkSpec(rate_kbps=500, queue_packets=20)),
-        ({"delay": "5ms", "jitter": "500us"}, LinkSpec(delay_ms=5, jitter_ms=0.5, queue_packets=1000)),
-        ({"delay": "1.5s", "loss": 10}, LinkSpec(delay_ms=1500, loss_ratio=0.1, queue_packets=1000)),
-    ],
-)
-def test_parameters_of_mininets_tclink_become_a_spec(params: dict[str, Any], spec: LinkSpec) -> None:
-    assert tc_spec(params, "a-b") == spec
-
-
-@pytest.mark.parametrize(
-    ("params", "complaint"),
-    [
-        ({"delay": 5}, "a-b: delay: cannot read the time 5"),
-        ({"delay": "soon"}, "a-b: delay: cannot read the time 'soon'"),
-        ({"bw": -1}, "a-b: rate_kbps"),
-        ({"loss": 101}, "a-b: loss_ratio"),
-        ({"delay": "1ms", "jitter": "2ms"}, "a-b: jitter_ms"),
-        ({"enable_ecn": True}, "a-b: emulated links do not support enable_ecn"),
-    ],
-)
-def test_what_mininet_would_log_and_ignore_is_an_error(params: dict[str, Any], complaint: str) -> None:
-    with pytest.raises(InputError, match=re.escape(complaint)):
-        tc_spec(params, "a-b")
-
-
 @pytest.mark.emulation
 def test_a_tap_link_hands_out_two_descriptors_and_a_spec_for_each_direction() -> None:
     with Network() as net:
         a, b = net.addHost("a"), net.addHost("b")
-        link = net.addLink(a, b, cls=TapLink, delay="1ms", params2={"bw": 2})
-        assert (link.name, link.forward.delay_ms, link.backward.delay_ms) == ("a-b", 1, 1)
-        assert (link.forward.rate_kbps, link.backward.rate_kbps) == (inf, 2000)
+        link = net.addLink(a, b, cls=TAP)
+        assert link.name == "a-b"
         fast, slow = LinkSpec(rate_kbps=9), LinkSpec(rate_kbps=8)
         other = net.addLink(a, b, cls=TapLink, model=(fast, slow), name="second")
         assert (other.name, other.forward, other.backward) == ("second", fast, slow)
         assert net.tap_links == [link, other]
-        assert net.descriptors() == [
-            link.fd_a, link.fd_b, other.fd_a, other.fd_b, a.namespace.fd, b.namespace.fd
-        ]  # fmt: skip
         net.delLink(other)
         assert (other.fd_a, other.fd_b, a.intfNames()) == (-1, -1, ["a-eth0"])
         assert sorted(a.namespace.links()) == ["a-eth0", "lo"]
@@ -96,7 +62,7 @@ def test_a_tap_link_hands_out_two_descriptors_and_a_spec_for_each_direction() ->
 def test_frames_written_to_one_descriptor_are_those_read_from_the_other() -> None:
     with Network() as net:
         a, b = (net.addHost(name, ip=f"10.0.0.{number}/8") for number, name in enumerate("ab", 1))
-        link = net.addLink(a, b, cls=TapLink)
+        link = net.addLink(a, b, cls=TAP)
         net.start()
         with joined(link):
             assert net.ping([a, b], timeout="20") == 0
@@ -178,7 +144,7 @@ def test_a_link_that_fails_to_be_made_keeps_no_descriptor() -> None:
     with Network(intf=Faulty) as net:
         a, b = net.addHost("a"), net.addHost("b")
         before = os.listdir("/proc/self/fd")
-        for cls in (TapLink, VethLink):
+        for cls in (TAP, VethLink):
             with pytest.raises(RuntimeError, match="no power"):
                 net.addLink(a, b, cls=cls)
         assert os.listdir("/proc/self/fd") == before
@@ -186,7 +152,7 @@ def test_a_link_that_fails_to_be_made_keeps_no_descriptor() -> None:
 
 @pytest.mark.emulation
 def test_packets_to_a_dead_neighbour_are_lost_without_an_error() -> None:
-    with unnumbered(["ab"], cls=TapLink) as net:
+    with unnumbered(["ab"], cls=TAP) as net:
         answer = net["a"].cmd("ping -c1 -W1 10.9.0.2")
         assert "0 received" in answer
         assert "nreachable" not in answer
@@ -216,7 +182,7 @@ def test_members_of_a_channel_have_one_interface_and_many_neighbours() -> None:
 
 
 @contextmanager
-def unnumbered(links: list[str], cls: type) -> Iterator[Network]:
+def unnumbered(links: list[str], cls: Any) -> Iterator[Network]:
     """A network of devices named by a letter, 10.9.0.1 and on, with shortest routes; `"ab"` links a to b."""
     names = sorted(set("".join(links)))
     with Network() as net:

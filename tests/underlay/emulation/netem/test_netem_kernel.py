@@ -172,9 +172,9 @@ def test_a_run_with_faults_counts_every_frame(tmp_path: Path) -> None:
     assert "netem keeps no record of single frames" in report["reason"] or report["validity"] == "invalid"
 
 
-def test_an_existing_topology_runs_on_links_with_mininets_own_parameters() -> None:
-    link = {"bw": 10, "delay": "20ms", "loss": 0, "max_queue_size": 100}
-    with Network(topo=LinearTopo(2, lopts=link), link=NetemLink) as network:
+def test_an_existing_topology_runs_on_netem_links() -> None:
+    spec = LinkSpec(rate_kbps=10_000, delay_ms=20, queue_packets=100)
+    with Network(topo=LinearTopo(2, lopts={"model": (spec, spec)}), link=NetemLink) as network:
         times_ms = ping(network, "h1", network["h2"].IP(), 10)
     assert len(times_ms) == 10
     assert 120.0 <= min(times_ms) < 160.0  # three links there and back, on a slow machine
