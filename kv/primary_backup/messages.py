@@ -69,21 +69,6 @@ class Viewed(Message, frozen=True, array_like=True, tag=51):
     view: View
 
 
-class AskView(Message, frozen=True, array_like=True, tag=52):
-    """A client asks who is primary; answered with `ViewIs`."""
-
-    transport = "stream"
-    number: int
-
-
-class ViewIs(Message, frozen=True, array_like=True, tag=53):
-    """The reply to `AskView`."""
-
-    transport = "stream"
-    number: int
-    view: View
-
-
 class Forward(Message, frozen=True, array_like=True, tag=54):
     """The primary's entries for consecutive positions."""
 
@@ -144,7 +129,7 @@ class Confirmed(Message, frozen=True, array_like=True, tag=59):
     round: int
 
 
-VIEW_MESSAGES: tuple[type[Message], ...] = (Ping, Viewed, AskView, ViewIs)
+VIEW_MESSAGES: tuple[type[Message], ...] = (Ping, Viewed)
 PEER_MESSAGES: tuple[type[Message], ...] = (
     Ping,
     Viewed,

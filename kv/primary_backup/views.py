@@ -12,7 +12,7 @@ import msgspec
 
 from kv.events import ViewBegan, ViewsLost, ViewSynced
 from kv.messages import CLIENT_MESSAGES, AskStatus, Status, group_of
-from kv.primary_backup.messages import VIEW_MESSAGES, AskView, Member, Ping, View, Viewed, ViewIs
+from kv.primary_backup.messages import VIEW_MESSAGES, Member, Ping, View, Viewed
 from kv.primary_backup.settings import Settings
 from kv.primary_backup.view_change import ViewState, successor
 from kv.records import ChecksummedStore, Damaged
@@ -71,8 +71,6 @@ class ViewService(Node):
     def on_message(self, ctx: Context, sender: Address, message: Message) -> None:
         if isinstance(message, Ping):
             self._on_ping(ctx, sender, message)
-        elif isinstance(message, AskView):
-            ctx.send(sender, ViewIs(message.number, self.view_state.view))
         elif isinstance(message, AskStatus):
             ctx.send(sender, self.status(ctx, message.number))
 

@@ -6,7 +6,7 @@ import pytest
 
 from kv.messages import AskStatus, Status
 from kv.primary_backup import Settings, ViewService
-from kv.primary_backup.messages import VIEW_MESSAGES, AskView, Ping, View, Viewed, ViewIs
+from kv.primary_backup.messages import VIEW_MESSAGES, Ping, View, Viewed
 from underlay.faults import Crash, LoseDisk, Restart
 from underlay.messages import Message, Protocol
 from underlay.node import Address, Context, Node, Timer
@@ -212,15 +212,12 @@ def test_a_view_service_that_lost_its_disk_decides_nothing_more() -> None:
     assert sum(record["event"] == "views-lost" for record in course.world.records()) == 1
 
 
-def test_clients_may_ask_for_the_view_and_the_status() -> None:
+def test_clients_may_ask_for_the_status() -> None:
     course = Course()
     course.run()
-    course.world.inject("v/views", AskView(5), "caller:1")
     course.world.inject("v/views", AskStatus(6), "caller:1")
     course.run(0.1)
-    seen, status = course.world.answers["caller:1"]
-    assert isinstance(seen, ViewIs)
-    assert (seen.number, seen.view) == (5, course.views().view_state.view)
+    (status,) = course.world.answers["caller:1"]
     assert isinstance(status, Status)
     assert (status.role, status.leader, status.ballot) == ("views", "a/g1", "2")
     assert status.details["backup"] == "b/g1"
