@@ -267,18 +267,6 @@ class Plan(msgspec.Struct, frozen=True):
         return {node.name: node.port for device in self.devices.values() for node in device.nodes}
 
 
-class Fabric(Protocol):
-    """Runs plans."""
-
-    name: str
-
-    def run(self, plan: Plan, folder: Path) -> None:
-        """Run `plan`, writing `trace.jsonl` and any verification results to `folder`.
-
-        Raises RunFailed. Releases all other resources in every case.
-        """
-
-
 def merge_plans(*given: DevicePlan | None) -> DevicePlan:
     """Merge several plans for one device."""
     parts = [part for part in given if part is not None]

@@ -70,14 +70,12 @@ class RetryTimer:
         """Draw the time to wait for the answer to a message that is sent now."""
         return jittered(self.timeout_s, rng)
 
-    def on_answer(self, after_s: float, *, repeated: bool = False) -> None:
+    def on_answer(self, after_s: float) -> None:
         """Record a round trip, which ends the backoff.
 
-        The answer to a `repeated` message may belong to any of its copies, so it measures nothing. The
-        backoff then stays, or a timeout that is too short would never be corrected (Karn's algorithm).
+        Do not record the answer to a repeated message, which may belong to any of its copies. The backoff
+        must then stay, or a timeout that is too short would never be corrected (Karn's algorithm).
         """
-        if repeated:
-            return
         if self._mean_s is None:
             self._mean_s = after_s
             self._deviation_s = after_s / 2

@@ -139,10 +139,6 @@ class ChannelBase(ABC):
         """Call this after `add_hearer` has changed a spec. A channel with collisions books nothing ahead."""
         return []
 
-    def hearers(self, sender: str) -> list[str]:
-        """The devices in range of `sender`, in the order they were added."""
-        return list(self._hearers[sender])
-
     def addressed_s(self, sender: str, hearer: str) -> float:
         """The part of the sender's airtime that was meant for `hearer`, broadcasts included."""
         direct_s = self._addressed_s.get((sender, hearer), 0.0)

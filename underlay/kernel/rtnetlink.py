@@ -49,12 +49,8 @@ class LinkState(NamedTuple):
     name: str
     up: bool
     mac: str
-    mtu_bytes: int
     rx_packets: int
     tx_packets: int
-    rx_bytes: int
-    tx_bytes: int
-    rx_dropped: int
     tx_dropped: int
 
 
@@ -459,20 +455,14 @@ def _explanation(body: bytes, flags: int) -> str:
 def _link_state(body: bytes) -> LinkState:
     _, _, index, flags, _ = _IFINFO.unpack_from(body)
     values = attributes(body, _IFINFO.size)
-    rx_packets, tx_packets, rx_bytes, tx_bytes, _, _, rx_dropped, tx_dropped = _COUNTERS.unpack_from(
-        values[_IFLA_STATS64]
-    )
+    rx_packets, tx_packets, *_, tx_dropped = _COUNTERS.unpack_from(values[_IFLA_STATS64])
     return LinkState(
         number=index,
         name=values[_IFLA_IFNAME].rstrip(b"\0").decode(),
         up=bool(flags & _IFF_UP),
         mac=values.get(_IFLA_ADDRESS, b"").hex(":"),
-        mtu_bytes=_UINT.unpack(values[_IFLA_MTU])[0],
         rx_packets=rx_packets,
         tx_packets=tx_packets,
-        rx_bytes=rx_bytes,
-        tx_bytes=tx_bytes,
-        rx_dropped=rx_dropped,
         tx_dropped=tx_dropped,
     )
 
@@ -490,7 +480,6 @@ _U32_ATTRIBUTE = struct.Struct("=HHI")
 _COUNTERS = struct.Struct("=8Q")  # the head of rtnl_link_stats64
 _PORT_RANGE = struct.Struct("=HH")  # fib_rule_port_range: first, last
 _INT = struct.Struct("=i")
-_UINT = struct.Struct("=I")
 _RECEIVE_BYTES = 1 << 17
 
 _SOL_NETLINK, _NETLINK_CAP_ACK, _NETLINK_EXT_ACK = 270, 10, 11

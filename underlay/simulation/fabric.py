@@ -1,4 +1,4 @@
-"""The simulation's implementation of `underlay.plan.Fabric`."""
+"""Entry point of the simulation fabric."""
 
 from __future__ import annotations
 

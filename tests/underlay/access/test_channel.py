@@ -44,16 +44,9 @@ def test_a_transmission_ends_when_the_medium_allows(
 def test_a_transmission_is_counted_once_however_many_hear_it() -> None:
     model = channel()
     end_s = model.transmit("a", 0.0, 100, data=True)
-    assert [model.hear("a", hearer, end_s, 100) for hearer in model.hearers("a")] == [
-        pytest.approx(0.012)
-    ] * 2
+    assert [model.hear("a", hearer, end_s, 100) for hearer in "bc"] == [pytest.approx(0.012)] * 2
     assert (model.frames, model.bytes_on_air, model.data_bytes) == ({"a": 1}, {"a": 100}, {"a": 100})
     assert model.airtime_s == {"a": pytest.approx(0.010)}
-
-
-def test_hearers_in_range_are_those_added() -> None:
-    assert channel().hearers("a") == ["b", "c"]
-    assert channel().hearers("b") == ["a"]
 
 
 def test_each_hearer_loses_on_its_own() -> None:

@@ -43,7 +43,7 @@ if TYPE_CHECKING:
 
 
 class Emulation:
-    """Runs plans on Mininet (`underlay.plan.Fabric`)."""
+    """Runs plans on Mininet."""
 
     name = "mininet"
 

@@ -68,7 +68,6 @@ def test_frames_written_to_one_descriptor_are_those_read_from_the_other() -> Non
             assert net.ping([a, b], timeout="20") == 0
         sent, received = a.namespace.links()["a-eth0"], b.namespace.links()["b-eth0"]
         assert sent.tx_packets == received.rx_packets > 0
-        assert sent.tx_bytes == received.rx_bytes
 
 
 @pytest.mark.emulation

@@ -271,8 +271,8 @@ def test_too_few_frames_or_a_clock_step_are_not_verified() -> None:
 
 
 def interface(**counters: int) -> LinkState:
-    zero = dict.fromkeys(LinkState._fields[-6:], 0)
-    return LinkState(number=100, name="a-eth0", up=True, mac="", mtu_bytes=1500, **(zero | counters))
+    zero = dict.fromkeys(LinkState._fields[-3:], 0)
+    return LinkState(number=100, name="a-eth0", up=True, mac="", **(zero | counters))
 
 
 @pytest.mark.parametrize(

@@ -323,7 +323,7 @@ def test_a_link_is_not_blamed_for_a_stall_of_the_ether(late: str, accused: list[
 
 
 def kernel(sent: int, received: int, queue_dropped: int = 0) -> LinkState:
-    return LinkState(1, "e0", True, "", 1500, received, sent, 0, 0, 0, queue_dropped)
+    return LinkState(1, "e0", True, "", received, sent, queue_dropped)
 
 
 @pytest.mark.parametrize(
