@@ -39,7 +39,6 @@ from edge.coap.messages import (
     Asked,
     Representation,
     Respond,
-    Tuning,
     Withdrawn,
 )
 from edge.coap.model import ModelEndpoint
@@ -80,7 +79,6 @@ _WORST_FIRST = ("busy", "dead-letter", "kept", "duplicate")
 def coap_ingest_plan(
     server: str = NAME,
     limits: Limits | None = None,
-    tuning: Tuning | None = None,
     port: int = PORT,
     sources: Sequence[Source] = (),
     posted: Sequence[str] = (),
@@ -90,10 +88,10 @@ def coap_ingest_plan(
 
     `server` is the node that serves all other paths, such as `caching`. This endpoint then replaces the
     device's own, and passes POSTs to the resources in `posted` to that node.
-    `limits`, `tuning` and `sources` are passed to `CoapIngest`. Without `access`, everybody may send.
+    `limits` and `sources` are passed to `CoapIngest`. Without `access`, everybody may send.
     """
     resources = {RESOURCE: NAME, TOPICS: NAME} | dict.fromkeys(posted, server)
-    node = NodePlan(NAME, partial(CoapIngest, limits, tuning, sources), NODE_PORT)
+    node = NodePlan(NAME, partial(CoapIngest, limits, sources), NODE_PORT)
     endpoint = BindingPlan(
         ENDPOINT,
         partial(ModelEndpoint, server, resources),
@@ -110,18 +108,15 @@ def _aiocoap(server: str, port: int, resources: dict[str, str], access: CoapAcce
 
 
 class CoapIngest(Node):
-    """Passes requests to the gateway node. `tuning` applies to separate (not piggybacked) responses."""
+    """Passes requests to the gateway node."""
 
     protocol = Protocol(NAME)
 
-    def __init__(
-        self, limits: Limits | None = None, tuning: Tuning | None = None, sources: Sequence[Source] = ()
-    ) -> None:
+    def __init__(self, limits: Limits | None = None, sources: Sequence[Source] = ()) -> None:
         self._decoder_of = cache(lambda _device: decoder.Decoder(sources, orders_states=False))
         """One decoder per device with a token, so that a refused message cannot change another's state."""
         self._sources = sources
         self._limits = limits or Limits()
-        self._tuning = tuning or Tuning()
         self._waiting: dict[int, None] = {}
         """Exchanges without a decision. Their numbers are the tokens of `Offered`."""
 
@@ -149,7 +144,7 @@ class CoapIngest(Node):
         except Malformed as error:
             ctx.send(gateway, refusal_report("coap", asked.client, subject, error, asked.payload))
             response = _text_response(BAD_REQUEST, str(error))
-            ctx.send(ENDPOINT, Respond(asked.exchange, response, tuning=self._tuning))
+            ctx.send(ENDPOINT, Respond(asked.exchange, response))
             return
         if isinstance(content, Representation):
             reason = content.payload.decode(errors="replace")
@@ -157,7 +152,7 @@ class CoapIngest(Node):
                 ctx.send(gateway, Refused("coap", asked.client, reason))
             elif reason:
                 ctx.send(gateway, refusal_report("coap", asked.client, subject, reason, asked.payload))
-            ctx.send(ENDPOINT, Respond(asked.exchange, content, tuning=self._tuning))
+            ctx.send(ENDPOINT, Respond(asked.exchange, content))
             return
         device_decoder = self._decoder_of(token_device)
         self._waiting[asked.exchange] = None
@@ -228,7 +223,7 @@ class CoapIngest(Node):
         if exchange in self._waiting:
             del self._waiting[exchange]
             ctx.cancel_timer(exchange)
-            ctx.send(ENDPOINT, Respond(exchange, response, tuning=self._tuning))
+            ctx.send(ENDPOINT, Respond(exchange, response))
 
 
 def _response(decisions: Sequence[Decision]) -> Representation:

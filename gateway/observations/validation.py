@@ -39,8 +39,6 @@ class Limits(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The encoded size."""
     future_s_max: float = 86_400.0
     """How far `t_gen` may be ahead of the gateway's clock. This allows for badly set device clocks."""
-    past_s_max: float | None = None
-    """How far `t_gen` may be behind the gateway's clock. None means no limit."""
     payload_bytes_max: int = PAYLOAD_LIMIT_DEFAULT
     retention_error: Callable[[Observation, int], str] | None = None
     """Says why the store would not keep an observation of that encoded size."""
@@ -82,8 +80,6 @@ def validation_error(observation: Observation, size_bytes: int, now: float, limi
     ahead_s = observation.t_gen - now
     if ahead_s > limits.future_s_max:
         return f"t_gen is {ahead_s:.0f} s in the future and the limit is {limits.future_s_max:g} s"
-    if limits.past_s_max is not None and -ahead_s > limits.past_s_max:
-        return f"t_gen is {-ahead_s:.0f} s in the past and the limit is {limits.past_s_max:g} s"
     return ""
 
 

@@ -72,10 +72,9 @@ def test_invalid_observations(observation: Observation, word: str) -> None:
     assert word in validation_error(observation, 40, NOW, Limits())
 
 
-def test_old_observations_are_valid_unless_limited() -> None:
+def test_old_observations_are_valid() -> None:
     old = make_observation(t_gen=NOW - 7200.0)
     assert validation_error(old, 40, NOW, Limits()) == ""
-    assert "7200 s in the past" in validation_error(old, 40, NOW, Limits(past_s_max=3600.0))
 
 
 def test_size_is_limited_and_a_hostile_name_is_shown_short() -> None:

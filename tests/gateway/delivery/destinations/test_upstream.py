@@ -30,7 +30,7 @@ def test_a_forwarded_batch_is_written_once_acknowledged() -> None:
 
 
 def test_an_upstream_dead_letter_counts_as_written() -> None:
-    strict = GatewayConfig(limits=Limits(past_s_max=1.0), routing=ARCHIVE)
+    strict = GatewayConfig(limits=Limits(size_bytes_max=1), routing=ARCHIVE)
     scene = Chain(strict)
     scene.run(5.0)
     assert scene.offer(*make_observations(1, 2), for_s=2.0) == ["kept"] * 2
