@@ -24,6 +24,18 @@ def unused_queues(experiment: Experiment) -> Iterator[Diagnostic]:
             yield UNUSED_KEY("has no effect: these devices have no sensor", key=f"device[{n}].queue_bytes")
 
 
+def unused_urgent(experiment: Experiment) -> Iterator[Diagnostic]:
+    """Warn of `urgent` in an architecture that has no means to let a reading overtake."""
+    if experiment.architecture in ("star", "caching", "gossip"):
+        return
+    for n, sensor in enumerate(experiment.spec.sensor):
+        if sensor.urgent:
+            message = (
+                f"{sensor.kind} overtakes pictures in star, caching and gossip, but not in {experiment.name}"
+            )
+            yield UNUSED_KEY(message, key=f"sensor[{n}].urgent")
+
+
 def idle_hosts(experiment: Experiment) -> Iterator[Diagnostic]:
     """Warn if added storage hosts hold no data, because the number of replicas is the default."""
     storage = experiment.spec.storage

@@ -87,6 +87,7 @@ def _of_architecture(experiment: Experiment) -> Iterator[Diagnostic]:
     yield from radio.elided_payload(experiment)
     if not experiment.sources:
         return
+    yield from defaults.unused_urgent(experiment)
     yield from encryption.assumptions(experiment)
     yield from nat.ways_in(experiment)
     yield from first_hop.fragment_loss(experiment)

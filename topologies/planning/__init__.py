@@ -6,7 +6,7 @@ Start at `experiment`, which is one architecture of a spec. `plan` turns it into
 - Which nodes are the same for all architectures? `common_nodes`.
 - Which nodes carry the observations? `architectures`, with `gossip_checks` for quiet networks.
 - Where are the star's brokers? `brokers`.
-- Which sensors does a device have? `sensing`.
+- Which sensors does a device have? `sensing`. Can an urgent one overtake? `urgent`.
 - What else is placed? `gateways`, `jobs`, `flows`, `roaming`, and a user's `commands`.
 - Where are the store's clients, late replicas and changes? `store`.
 - How long are timeouts, idle timers and sleep? `timing`.

@@ -40,6 +40,7 @@ from topologies.spec.model import Spec
 from topologies.spec.options import OFFLOAD
 from topologies.spec.sensor_logs import load_logs
 from topologies.spec.tables.protocols import PROTOCOL, ProtocolOptions
+from topologies.spec.urgent import sent_kind
 from topologies.spec.validation.timing import with_job_overtime
 from topologies.spec.variants import options_of
 from underlay.errors import InputError
@@ -143,9 +144,9 @@ def _validate(experiment: Experiment) -> None:
             )
     workload(experiment)  # Rejects invalid traffic and programs before anything starts.
     cells_of(experiment.spec, experiment.topology)  # Likewise for roaming.
+    _check_urgent(experiment)
     _check_sleepers(experiment)  # This also rejects a broker that has no device.
     _check_queues(experiment)
-    _check_urgent(experiment)
     check_sensor_faults(experiment.spec, experiment.topology, experiment.sources)
     for device in experiment.requests:
         if device in experiment.topology.storage:
@@ -170,16 +171,21 @@ def _check_queues(experiment: Experiment) -> None:
 def _check_urgent(experiment: Experiment) -> None:
     """Raise InputError for an urgent kind that cannot overtake. Topics and queues know only the kind."""
     for n, settings in enumerate(experiment.spec.sensor):
-        if settings.kind not in experiment.urgent_kinds:
+        kind = sent_kind(settings)
+        if kind not in experiment.urgent_kinds:
             continue
         key = f"sensor[{n}].urgent"
-        if not settings.urgent:
-            problem = f"{settings.kind} is urgent in another [[sensor]], but not here"
-            raise InputError(problem, key=key, hint="set urgent = true in both, or use two kinds")
         sensors = chain.from_iterable(experiment.sources.values())
-        sizes = (_largest_payload_bytes(sensor) for sensor in sensors if sensor.kind == settings.kind)
-        if (size_bytes := max(sizes, default=0)) > READING_BYTES_MAX:
-            problem = f"{settings.kind} has up to {size_bytes:,} bytes, which is too large to overtake"
+        sizes = [_largest_payload_bytes(sensor) for sensor in sensors if sensor.kind == kind]
+        if not sizes:
+            raise InputError(
+                "needs the name of a kind that is sent", key=key, hint="set `kind` to one of the file's kinds"
+            )
+        if not settings.urgent:
+            problem = f"{kind} is urgent in another [[sensor]], but not here"
+            raise InputError(problem, key=key, hint="set urgent = true in both, or use two kinds")
+        if max(sizes) > READING_BYTES_MAX:
+            problem = f"{kind} has up to {max(sizes):,} bytes, which is too large to overtake"
             hint = f"remove the key, or add an urgent kind of at most {READING_BYTES_MAX:,} bytes"
             raise InputError(problem, key=key, hint=hint)
 

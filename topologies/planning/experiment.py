@@ -56,6 +56,7 @@ from topologies.spec.profiles import device_profile
 from topologies.spec.sensor_logs import Log, with_log_sizes
 from topologies.spec.sun import sun_of
 from topologies.spec.tables.protocols import PROTOCOL
+from topologies.spec.urgent import urgent_kinds
 from underlay.faults import TimedFault
 from underlay.faults.verb import Pair
 from underlay.links.spec import LinkSpec
@@ -206,11 +207,7 @@ class Experiment(msgspec.Struct, frozen=True, dict=True):
     @cached_property
     def urgent_kinds(self) -> frozenset[str]:
         """The kinds that overtake pictures."""
-        kinds: set[str] = set()
-        for n, sensor in enumerate(self.spec.sensor):
-            if sensor.urgent:
-                kinds.update([sensor.kind] if sensor.kind else self.replays[n].series)
-        return frozenset(kinds)
+        return urgent_kinds(self.spec)
 
     @property
     def shares_frames(self) -> bool:
@@ -237,7 +234,10 @@ class Experiment(msgspec.Struct, frozen=True, dict=True):
         servers = [broker for broker in self.brokers[:1] if broker != self.topology.hub]
         servers += sorted({end for name, route in self.work_routes.items() for end in route if end != name})
         configs = sleep_configs(self.topology, self.sources, servers, self.detours, self.slowed)
-        return {device: crystals.sleep(device, config) for device, config in configs.items()}
+        return {
+            device: replace(crystals.sleep(device, config), urgent_kinds=self.urgent_kinds)
+            for device, config in configs.items()
+        }
 
     def placement(self, device: str, roles: Mapping[str, str], neighbours: tuple[str, ...]) -> Placement:
         """What a `Dissemination` on `device` knows. `roles` are those of the devices that run it."""

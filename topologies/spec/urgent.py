@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
-from topologies.spec.model import Spec
+from topologies.spec.model import SensorSettings, Spec
 from topologies.spec.validation.sensor_rules import plain_name
 
 
 def urgent_kinds(spec: Spec) -> frozenset[str]:
     """The kinds of the sensors with `urgent`, as their observations spell them."""
-    sensors = (sensor for sensor in spec.sensor if sensor.urgent and sensor.kind)
-    return frozenset(plain_name(sensor.kind) if sensor.file else sensor.kind for sensor in sensors)
+    return frozenset(sent_kind(sensor) for sensor in spec.sensor if sensor.urgent)
+
+
+def sent_kind(sensor: SensorSettings) -> str:
+    return plain_name(sensor.kind) if sensor.file else sensor.kind

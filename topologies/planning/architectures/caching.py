@@ -33,6 +33,7 @@ from topologies.planning.architectures import Deployment
 from topologies.planning.architectures.caching_feeds import Feed, feeds_of
 from topologies.planning.architectures.caching_legs import DeviceLegs, Legs
 from topologies.planning.experiment import Experiment
+from topologies.planning.urgent import check_one_part
 from topologies.spec.architectures.caching import CachingOptions
 from underlay.errors import InputError
 from underlay.network import TTL
@@ -158,6 +159,7 @@ class Planner:
         options = self._options
         timeout_s = self._experiment.sleep[device].timeout_s
         queue_bytes = self._experiment.queue_bytes(device)
+        check_one_part(self._experiment, device, self._legs.part_bytes(device))
         config = SleeperConfig(
             mirrors=self._mirrors[device],
             timings=timings,

@@ -43,6 +43,7 @@ from topologies.planning.gossip_checks import quiet_settings
 from topologies.planning.roaming import cells_of
 from topologies.planning.timing.detours import BACKUP_RATIO, packet_s
 from topologies.planning.timing.pace import receive_waits_s
+from topologies.planning.urgent import check_one_part
 from topologies.spec.architectures.gossip import GossipOptions
 from topologies.spec.graph import hops_from
 from underlay.faults.verb import Pair
@@ -118,7 +119,9 @@ class _Overlay:
 
     def sleeper_config(self, device: str) -> SleeperConfig:
         queue_bytes = self._experiment.queue_bytes(device)
-        return SleeperConfig(self.uplinks[device], self._part_bytes(device), queue_bytes)
+        part_bytes = self._part_bytes(device)
+        check_one_part(self._experiment, device, part_bytes)
+        return SleeperConfig(self.uplinks[device], part_bytes, queue_bytes, self._experiment.urgent_kinds)
 
     def peer_config(self, device: str) -> GossipConfig:
         experiment = self._experiment
@@ -140,6 +143,7 @@ class _Overlay:
             sleepers=frozenset(sleepers),
             queue_bytes=queue_bytes,
             quotas_bytes=quotas_bytes,
+            urgent_kinds=experiment.urgent_kinds,
             copy_after_s=copy_after_s(experiment, self._options),
             quiet=self._quiet.get(device),
             on_channel=self._heard[device],
