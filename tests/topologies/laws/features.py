@@ -120,6 +120,17 @@ def _sensor(periods, **keys):
     return lambda draw: {"sensor": [{"period_s": periods * draw.period_s, **keys}]}
 
 
+def _urgent(draw):
+    """cam1 has alarms, and clips of which its queue holds two, or one of any other photograph."""
+    alarm = {"kind": "alarm", "payload_bytes": 20, "period_s": 1.3 * draw.period_s, "urgent": True}
+    clip = {"kind": "clip", "payload_bytes": 3000, "period_s": 1.7 * draw.period_s}
+    queue_bytes = 70_000 if "photographs" in draw.names else 7000
+    return {
+        "sensor": [alarm | {"devices": ["cam1", "cam3"]}, clip | {"devices": "cam1"}],
+        "device": [{"devices": "cam1", "queue_bytes": queue_bytes}],
+    }
+
+
 def _options(**choices):
     """One of the tables that are given for the spec's architecture."""
     return lambda draw: {
@@ -446,6 +457,7 @@ HARDSHIPS = {
         needs=("star", "caching", "gossip"),
     ),
     "photographs": Feature(_sensor(STOP_PERIODS - WARMUP_PERIODS, kind="photograph", devices="cam1")),
+    "urgent": Feature(_urgent),
     "small-queue": Feature(_device("cam2", queue_bytes=100)),
     "stock-coap": Feature({"caching": STOCK_OPTIONS}, needs=("caching",)),
     "lossy-links": Feature(lambda draw: _radio(loss_ratio=0.2, burst_frames=draw.rng.choice((1, 5)))),

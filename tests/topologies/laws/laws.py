@@ -7,6 +7,7 @@ anything harmful, and without the harmless additions too. One law also leaves ou
 import json
 from collections import Counter, defaultdict
 from contextlib import contextmanager
+from dataclasses import replace
 from functools import partial
 from math import ceil, inf, nan, sqrt
 from pathlib import Path
@@ -118,7 +119,10 @@ def fates_add_up(case, runs):
     """The schedule is what the same sensors generate when nothing fails."""
     summary = runs.of(case.spec()).summary
     start_s, stop_s = _window_s(case)
-    healthy = runs.of(_healthy(case).spec()).trace()
+    healthy_case = _healthy(case)
+    if case.has("urgent"):  # This hardship has sensors of its own.
+        healthy_case = replace(healthy_case, names=(*healthy_case.names, "urgent"))
+    healthy = runs.of(healthy_case.spec()).trace()
     generated = sum(record["event"] == "generated" and start_s <= record["t"] < stop_s for record in healthy)
     if case.has("photographs"):
         generated += 1

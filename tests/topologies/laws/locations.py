@@ -18,9 +18,8 @@ def locations(trace):
                 id_: observation for id_, observation in trace.made.items() if observation.source == source
             }
             arrived_s = [trace.arrived[id_].get(receiver, inf) for id_ in observations]
-            flow = Flow(
-                [observation.t_s for observation in observations.values()], arrived_s, manifest.deadline_s
-            )
+            deadlines_s = [manifest.deadlines.of(observation.kind) for observation in observations.values()]
+            flow = Flow([observation.t_s for observation in observations.values()], arrived_s, deadlines_s)
             for id_, observation in observations.items():
                 if receiver not in trace.arrived[id_]:
                     case = Case(
@@ -32,6 +31,7 @@ def locations(trace):
                         observation.t_s,
                         inf,
                         flow,
+                        manifest.deadlines.of(observation.kind),
                     )
                     located[id_, receiver] = locator.of(case, targets)
     return located

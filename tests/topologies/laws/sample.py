@@ -35,4 +35,7 @@ SAMPLE = (
     "quarter-hours offload tree wifi work-by-kind actuator-behind-nat crash",
     "seconds star tree wifi photographs packet-queue degrade",
     "seconds star tree wifi own-deadline paxos crash link-down",
+    "seconds star tree wifi urgent paxos two-gateways crash",
+    "minutes caching spokes cellular urgent sleep link-down",
+    "seconds gossip grid wifi urgent partition",
 )
