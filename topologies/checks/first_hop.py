@@ -105,8 +105,12 @@ def _too_slow(hop: FirstHop, sensor: SensorConfig, rate_per_s: float, deadline_s
     if period_s_min * rate_per_s > 1:
         if duty_cycle < 1:
             message += f", so the {100 * duty_cycle:g}% duty cycle allows one every {seconds(period_s_min)}"
-        message += f", but period_s is {sensor.period_s:g}"
-        hint = "Raise period_s or use a faster link."
+        if sensor.log:
+            message += f", but its log has one every {seconds(sensor.period_s)} on average"
+            hint = "Use a faster link."
+        else:
+            message += f", but period_s is {sensor.period_s:g}"
+            hint = "Raise period_s or use a faster link."
         return rules.LINK_OVERLOADED(message, hint, magnitude=period_s_min * rate_per_s)
     period_s = hop.spec.duty_cycle_period_s
     budget_s = duty_cycle * period_s

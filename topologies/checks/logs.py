@@ -49,7 +49,7 @@ def omitted_rows(experiment: Experiment) -> Iterator[Diagnostic]:
             yield rules.LOG_TRUNCATED(message, key=key)
         if not experiment.unending and (late := sum(due_s >= stop_s for _, due_s in rows)):
             message = f"{late:,} of {len(rows):,} rows are due after {run_time(stop_s)}, and are not sent"
-            yield rules.LOG_TRUNCATED(message, "Without duration_s, the run covers the whole log.", key=key)
+            yield rules.LOG_TRUNCATED(message, "Raise duration_s to send them.", key=key)
 
 
 def full_queues(experiment: Experiment) -> Iterator[Diagnostic]:

@@ -320,7 +320,10 @@ class _FactReader:
         if sensor.is_random:
             timing = f"about {timing}"
         quantity = sensor.invented
-        if sensor.payload_bytes:
+        if sensor.log is not None:
+            rows = counted(len(sensor.log), "row")
+            yield DeviceFact(sensor.kind, f"{rows} of a log, up to {size(sensor.payload_bytes or 0)} each")
+        elif sensor.payload_bytes:
             yield DeviceFact(sensor.kind, f"{timing}, {size(sensor.payload_bytes)} of random data")
         elif sensor.series:
             yield DeviceFact(sensor.kind, f"{timing}, one row of {Path(sensor.series.recording.path).name}")

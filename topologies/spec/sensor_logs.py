@@ -56,8 +56,8 @@ def window_end_s(spec: Spec, logs: dict[int, Log]) -> float:
 
 def with_log_periods(spec: Spec, logs: dict[int, Log]) -> Spec:
     """Give each log the mean period of its cameras, from which the idle timers follow."""
-    start_s, _ = spec.counted_s
-    length_s = max(window_end_s(spec, logs) - start_s, spec.deadline_s)
+    start_s, stop_s = spec.counted_s
+    length_s = max(window_end_s(spec, logs), stop_s) - start_s
     sensors = list(spec.sensor)
     for n, log in logs.items():
         period_s = length_s * len(log.rows) / sum(map(len, log.rows.values()))

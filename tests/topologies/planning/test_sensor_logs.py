@@ -52,6 +52,11 @@ def test_sends_every_row_once_in_the_window_of_a_default_run(tmp_path):
     assert messages(experiment) == {}
 
 
+def test_the_default_length_covers_the_deadline_of_a_log(tmp_path):
+    write(tmp_path, [(0, "a", 1), (500, "a", 1)])
+    assert sent(plan(tmp_path, sensors=PICTURES.replace(" }", ", deadline_s = 900 }"))) == [(0, 1), (500, 1)]
+
+
 @pytest.mark.parametrize("drift_ppm", [-200, 200])
 def test_a_wrong_clock_moves_no_row(tmp_path, drift_ppm):
     write(tmp_path, [(0, "a", 9), (1e6, "a", 9)])

@@ -28,14 +28,16 @@ _SHORTEST = Spec()
 
 def default_duration_s(spec: Spec, folder: Path, logs: dict[int, Log], *, real_time: bool) -> float:
     """The length of a valid spec's run. `real_time` is for Mininet. File names are relative to `folder`."""
-    spec = replace(spec, sensor=tuple(sensor for sensor in spec.sensor if not sensor.is_log))
+    # A short run would cut the time for its jobs.
+    cooldown_s = replace(spec, duration_s=_DURATION_S_MAX).effective_cooldown_s
+    # A log has an end, and no cycles to cover.
+    timed = tuple(sensor for sensor in spec.sensor if not sensor.is_log)
+    spec = replace(spec, sensor=timed, cooldown_s=cooldown_s if logs else spec.cooldown_s)
     outline = Outline(spec, folder)
     start_s, stop_s = _SHORTEST.counted_s
     # A long warm-up or deadline must not use up the usual window.
     ends_s = [spec.warmup_s + stop_s - start_s, *window_ends_s(spec, outline)]
     ends_s += busy_window_ends_s(spec, outline)
-    # A short run would cut the time for its jobs.
-    cooldown_s = replace(spec, duration_s=_DURATION_S_MAX).effective_cooldown_s
     lengths_s = [end_s + cooldown_s for end_s in ends_s if end_s > spec.warmup_s]
     longer_s = sorted(
         {ceil(length_s) for length_s in lengths_s if _SHORTEST.duration_s < length_s <= _DURATION_S_MAX}
