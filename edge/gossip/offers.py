@@ -67,7 +67,8 @@ class Offering:
         pending = self._offered.pop(key, None)
         if pending is None or self._item_store.has_tombstone(key):
             return
-        for peer in self._tree.eager:
+        # On demand, a lazy neighbour gets no digest with the item, because nobody here may complete it.
+        for peer in self._tree.eager if self._config.copy_after_s is None else self._tree.edges:
             if peer not in pending.aware:
                 ctx.send(address_of(ctx, peer), pending.offer)
         if not pending.aware.issuperset(self._config.on_channel):

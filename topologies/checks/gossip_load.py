@@ -6,15 +6,15 @@ A *turn* is the time that a sender needs per control message, given its share of
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 
 from edge.gossip.config import ANNOUNCE_TURNS
 from edge.gossip.messages import IP_UDP_BYTES
 from edge.gossip.relay import Relay, rank
+from edge.sensors.sensor import SensorConfig
 from topologies.planning.airtime import airtime_s, observation_bytes
-from topologies.planning.architectures.gossip import copy_after_s, overlay_of, peers_of, reach_of
+from topologies.planning.architectures.gossip import on_demand_series, overlay_of, peers_of, reach_of
 from topologies.planning.architectures.gossip_media import (
-    PART_SIZES,
     batch_bytes_of,
     channel_turn_s,
     intervals,
@@ -53,9 +53,15 @@ def data_load(experiment: Experiment, options: GossipOptions) -> Iterator[Diagno
     neighbours, heard = peers_of(experiment)
     reach = reach_of(neighbours, heard)
     relays = {device for device in reach if not options.suppress or _is_relay(device, reach, heard[device])}
+    # An observation on demand is not broadcast. It follows its route, whose load another check covers.
+    on_demand = set(on_demand_series(experiment, options))
+    broadcast = {
+        device: [sensor for sensor in sensors if (device, sensor.kind) not in on_demand]
+        for device, sensors in experiment.sources.items()
+    }
     for channel in overlay_of(experiment).channels:
         source_ratios = {
-            device: _airtime_ratio(experiment, options, channel, device) for device in experiment.sources
+            device: _airtime_ratio(options, channel, sensors) for device, sensors in broadcast.items()
         }
         total = sum(source_ratios.values())
         # The share of the time in which each member sends. A relay sends the observations of all sources.
@@ -74,7 +80,7 @@ def data_load(experiment: Experiment, options: GossipOptions) -> Iterator[Diagno
             limited_by = "gossip.load_ratio"
         if load > limit:
             message = f"gossip needs {load:.1%} of the channel's airtime, but {limited_by} leaves {limit:.1%}"
-            hint = "Send less data: gossip copies every observation to every device."
+            hint = "Send less data: gossip copies it to every device."
             yield rules.GOSSIP_OVERLOAD(message, hint, subjects=[channel.name], magnitude=load / limit)
 
 
@@ -92,15 +98,10 @@ def _busiest_ratio(
     return max(busy_ratios, default=0.0)
 
 
-def _airtime_ratio(experiment: Experiment, options: GossipOptions, channel: Channel, source: str) -> float:
+def _airtime_ratio(options: GossipOptions, channel: Channel, sensors: Iterable[SensorConfig]) -> float:
     """The share of the channel's time that one broadcast of each of a source's observations takes."""
     ratio = 0.0
-    on_demand = copy_after_s(experiment, options) is not None
-    part_bytes = options.part_bytes or PART_SIZES[0]
-    for sensor in experiment.sources[source]:
-        if on_demand and observation_bytes(sensor) > part_bytes:
-            # A large observation is not broadcast. It follows its route, whose load another check covers.
-            continue
+    for sensor in sensors:
         size = observation_bytes(sensor) + COPY_BYTES
         # Small observations share a packet, so each costs only its share of a full batch's airtime.
         batched = max(1, (batch_bytes_of(options, channel) - IP_UDP_BYTES) // size)

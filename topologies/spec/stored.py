@@ -132,8 +132,10 @@ def _former_signals(raw: Mapping[str, Any], model: int) -> Iterator[str]:
 def _state_former_defaults(raw: dict[str, Any]) -> None:
     """Flows, programs and clients ran beside a thermometer. A file's links without a rate were unlimited.
 
-    A Wi-Fi channel with `pairs` was a mesh.
+    A Wi-Fi channel with `pairs` was a mesh. Gossip copied pictures everywhere.
     """
+    if isinstance(gossip := raw.setdefault("gossip", {}), dict):
+        gossip.setdefault("pictures", "everywhere")
     if any(raw.get(key) for key in ("traffic", "program", "client")):
         raw.setdefault("sensor", [{"kind": "temperature", "period_s": 1.0, "devices": "birdhouses"}])
     for _, channel in tables_in(raw.get("channel"), "channel"):

@@ -57,7 +57,9 @@ PROBLEMS = [
     ("gossip-overload", channel("802.15.4") | GOSSIP | {PERIOD: 0.05}, {PERIOD: 1}),
     (
         "gossip-overload",
-        channel("802.15.4") | GOSSIP | {PERIOD: 1, "sensor.0.payload_bytes": 5000},
+        channel("802.15.4")
+        | GOSSIP
+        | {PERIOD: 1, "sensor.0.payload_bytes": 5000, "gossip.pictures": "everywhere"},
         {"gossip.pictures": "on-demand"},
     ),
     ("gossip-control-load", SF7 | GOSSIP | {"gossip": {"announce_interval_s": 60}}, {"gossip": {}}),

@@ -355,7 +355,7 @@ ADDITIONS = {
         _options(
             star=({"qos": 2}, {"standby": True}, {"durable_queue": True}, {"durable_broker": True}),
             caching=({"part_bytes": 256}, {"caches": "relays"}, {"observe": False}, {"durable_log": True}),
-            gossip=({"pictures": "on-demand"}, {"eager_max": 2}),
+            gossip=({"pictures": "everywhere"}, {"eager_max": 2}),
             unconfirmed=({"spread_s": 0.4},),
         ),
         needs=("star", "caching", "gossip", "unconfirmed"),

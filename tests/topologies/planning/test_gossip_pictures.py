@@ -1,5 +1,7 @@
 """Gossip's pictures: losses do not stall them, and on demand only the devices on their way fetch them."""
 
+from statistics import median
+
 import pytest
 
 from tests.topologies.planning.gossip_runs import GossipRun
@@ -8,6 +10,7 @@ pytestmark = pytest.mark.experiment
 
 CHUNKS = 10
 ON_DEMAND = {"pictures": "on-demand"}
+EVERYWHERE = {"pictures": "everywhere"}
 CLEAN = {"profile": "wifi-good", "loss_ratio": 0}
 
 
@@ -39,9 +42,20 @@ def stores(run, birdhouses):
     ],
 )
 def test_losses_do_not_stall_a_picture_over_five_hops(radio, size_bytes, deadline_s):
-    run = GossipRun(camera("line", 5, radio, size_bytes, deadline_s))
+    run = GossipRun(camera("line", 5, radio, size_bytes, deadline_s, gossip=EVERYWHERE))
     assert len(run.on_time) == len(run.made_s)
     assert {record["hops"] for record in run.records("delivered")} == {6}
+
+
+@pytest.mark.slow
+def test_on_demand_is_as_fast_over_five_lossy_hops():
+    radio = {"profile": "802.15.4-edge", "shared": False}
+
+    def median_s(gossip):
+        runs = (GossipRun(camera("line", 5, radio, 10_000, 120, gossip=gossip, seed=n)) for n in range(1, 11))
+        return median(each["t"] - run.made_s[each["id"]] for run in runs for each in run.records("delivered"))
+
+    assert median_s(ON_DEMAND) < 1.2 * median_s(EVERYWHERE)
 
 
 def test_chunks_go_by_unicast_where_most_broadcasts_would_be_lost():
@@ -52,8 +66,14 @@ def test_chunks_go_by_unicast_where_most_broadcasts_would_be_lost():
 
 @pytest.mark.parametrize(
     ("keys", "copies"),
-    [({}, 6), ({"gossip": ON_DEMAND}, 2), ({"gossip": ON_DEMAND, "subscribers": "all"}, 6)],
-    ids=["everywhere", "only hub and sink", "all subscribe"],
+    [
+        ({}, 2),
+        ({"gossip": EVERYWHERE}, 6),
+        ({"gossip": ON_DEMAND, "subscribers": "all"}, 6),
+        ({"viewer": [{"devices": "cam1"}]}, 6),
+        ({"viewer": [{"devices": "sink"}]}, 2),
+    ],
+    ids=["only hub and sink", "everywhere", "all subscribe", "a viewer", "a viewer at the sink"],
 )
 def test_the_copies_of_a_picture_in_a_star(keys, copies, monkeypatch):
     monkeypatch.setattr("edge.gossip.messages.Part.counted_as", "Part")  # apart from the tombstones
@@ -92,6 +112,52 @@ def test_a_picture_that_no_sink_fetches_is_copied_and_outlives_its_camera():
     ]
     run = GossipRun(camera("line", 3, CLEAN, gossip=ON_DEMAND, fault=faults))
     assert run.delivered[next(iter(run.made_s))] == 1
+
+
+def test_a_neighbour_passes_on_the_pictures_of_a_camera_that_is_cut_off_from_the_hub():
+    keys = {
+        "channel": [{"name": "air", "members": ["hub", "cam*"], "profile": "802.11ah"}],
+        "device": [{"devices": "cam*", "forwards": True}],
+        "fault": [{"kind": "link-down", "between": ["cam3", "hub"], "at_s": 0}],
+        "route_convergence_s": "never",
+    }
+    run = GossipRun(camera("star", 3, {}, **keys))
+    assert len(run.on_time) == len(run.made_s)
+    assert {record["hops"] for record in run.records("delivered")} == {3}
+
+
+@pytest.mark.parametrize("shared", [False, True], ids=["links", "channel"])
+def test_a_hub_that_missed_an_offer_gets_it_again_before_the_picture_is_copied(shared):
+    times = {"duration_s": 300, "deadline_s": 240, "idle_timers": "fixed"}
+    crash = {"kind": "crash", "device": "hub", "at_s": 0, "for_s": 50}
+    run = GossipRun(camera("line", 3, CLEAN | {"shared": shared}, period_s=30, fault=[crash], **times))
+    assert run.delivered.keys() == run.made_s.keys()
+    assert max(record["t"] for record in run.records("delivered")) < 240 / 2
+
+
+def test_a_carrier_takes_the_pictures_along_while_it_is_in_range():
+    """A bike shuttles between the camera and the hub, and is never in range of both. A round takes 2 min."""
+    track = {"path_m": [[0, 0], [1200, 0]], "speed_mps": 20, "repeat": True}
+    keys = {
+        "duration_s": 900,
+        "deadline_s": 300,
+        "network": {"shape": "custom", "hub": "hub", "relays": ["bike"]},
+        "channel": [
+            {
+                "name": "air",
+                "members": ["hub", "bike", "cam1"],
+                "profile": "802.11ah",
+                "signal": {"range_m": 100},
+            }
+        ],
+        "device": [
+            {"devices": "hub", "position_m": [0, 0]},
+            {"devices": "cam1", "position_m": [1200, 0]},
+            {"devices": "bike", "track": track},
+        ],
+    }
+    run = GossipRun(camera("star", 1, {}, period_s=70, **keys))
+    assert len(run.on_time) == len(run.made_s)
 
 
 def test_a_backlog_is_not_copied_while_the_sink_works_through_it():

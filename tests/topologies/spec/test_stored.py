@@ -140,7 +140,7 @@ def test_the_victims_of_an_old_campaign_count_more_than_todays_network(tmp_path)
 def test_what_is_rebuilt_from_a_run_of_another_model_says_so(tmp_path):
     radio = {"profile": "lora-sf7", "shared": True, "signal": {"environment": "woodland"}}
     devices = [{"devices": "*", "position_m": [0, 0]}, {"devices": "cam1", "position_m": [90, 0]}]
-    spec = SMALL | {"links": {"radio": radio}, "device": devices}
+    spec = SMALL | {"links": {"radio": radio}, "device": devices, "gossip": {"pictures": "everywhere"}}
     new, old = (birdhouse.run(spec, fabric="simulation", out=tmp_path / name, report=False) for name in "ab")
     edit(old.folder / "spec.toml", HEADER.format(MODEL), "# Birdhouse model 9\n")
     with collecting() as collector:

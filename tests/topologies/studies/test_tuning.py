@@ -302,7 +302,11 @@ def test_only_a_clear_loser_brings_the_hint(tmp_path):
         ("star", "queues on disk", {"random_fault": [{"devices": "birdhouses", "mtbf_s": 1e6}]}),
         ("caching", "logs on disk", {"device": [{"devices": "cam1", "battery_mah": 1}]}),
         ("caching", "logs on disk", {"device": [{"devices": "cam1", "sleep": True}]}),
-        ("gossip", "pictures on demand", {"sensor": [{"kind": "photograph", "period_s": 5}]}),
+        (
+            "gossip",
+            "pictures on demand",
+            {"sensor": [{"kind": "photograph", "period_s": 5}], "viewer": [{"devices": "cam1"}]},
+        ),
     ],
 )
 def test_a_configuration_is_tried_only_where_it_can_matter(name, label, addition):

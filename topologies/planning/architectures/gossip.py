@@ -101,12 +101,14 @@ class _Overlay:
         self._memory_bytes = options.memory_bytes or _memory_bytes(experiment)
         self._quotas_bytes = {} if options.memory_bytes else _quotas_bytes(experiment)
         self._viewed_at = set(experiment.requests)
-        self._on_demand: list[Series] = []
-        if experiment.requests and copy_after_s(experiment, options) is not None:
+        self._on_demand = on_demand_series(experiment, options)
+        if experiment.requests and self._on_demand:
             self._viewed_at.add(experiment.topology.sink)
-            for source, sensors in experiment.sources.items():
-                large = [sensor for sensor in sensors if observation_bytes(sensor) > self._part_bytes(source)]
-                self._on_demand += [Series(source, sensor.kind) for sensor in large]
+        kinds = {series.kind for series in self._on_demand}
+        self._pictures_deadline_s = min(map(experiment.spec.deadlines.of, kinds), default=0.0)
+        self._has_carriers = any(
+            each.forwards and each.track and each.track.moves for each in network.devices
+        )
 
     def viewers_nodes(self, device: str) -> list[NodePlan]:
         experiment = self._experiment
@@ -144,7 +146,7 @@ class _Overlay:
             queue_bytes=queue_bytes,
             quotas_bytes=quotas_bytes,
             urgent_kinds=experiment.urgent_kinds,
-            copy_after_s=copy_after_s(experiment, self._options),
+            copy_after_s=self._copy_after_s(device),
             quiet=self._quiet.get(device),
             on_channel=self._heard[device],
             reach=reach,
@@ -155,6 +157,18 @@ class _Overlay:
             show_to=VIEWERS if device in self._viewed_at else None,
             **self._knobs(device),
         )
+
+    def _copy_after_s(self, device: str) -> float | None:
+        """Half of the pictures' deadline is left for copying them.
+
+        If a device that forwards moves, the sink's request may never reach a camera. Forwarders then copy at
+        once.
+        """
+        if not self._on_demand:
+            return None
+        if self._has_carriers and device not in self._leaves:
+            return 0.0
+        return self._pictures_deadline_s / 2
 
     def _knobs(self, device: str) -> dict[str, Any]:
         """The spec's options, completed with the values that suit the device's media."""
@@ -185,14 +199,24 @@ class _Overlay:
         return self._part_sizes.get(device, self._largest_part_bytes)
 
 
-def copy_after_s(experiment: Experiment, options: GossipOptions) -> float | None:
-    """The delay before pictures are copied everywhere, or None if they are copied at once.
-
-    Until then they are sent only on demand. Half of the deadline is left for the copying.
-    """
+def on_demand_series(experiment: Experiment, options: GossipOptions) -> list[Series]:
+    """The series that travel only towards a sink: all that need several parts, or none."""
     if options.pictures == "everywhere" or experiment.spec.subscribers == "all":
-        return None
-    return experiment.spec.deadline_s / 2
+        return []
+    part_bytes = part_sizes(options, experiment)
+    large = [
+        Series(source, sensor.kind)
+        for source, sensors in experiment.sources.items()
+        for sensor in sensors
+        if observation_bytes(sensor) > part_bytes[source]
+    ]
+    viewed = {
+        request.series
+        for device, requests in experiment.requests.items()
+        if not experiment.subscribes(device)
+        for request in requests
+    }
+    return large if options.pictures == "on-demand" or viewed.isdisjoint(large) else []
 
 
 def overlay_of(experiment: Experiment) -> Network:

@@ -120,7 +120,7 @@ _GOSSIP = (
         "pictures on demand",
         {"pictures": "on-demand"},
         "fewer copies of each picture",
-        need=needs.large_observations,
+        need=needs.copied_pictures,
     ),
     Configuration("short timeouts", {"timeout_max_s": Deadlines(0.1), "retry_max_s": Deadlines(0.2)}),
     Configuration(

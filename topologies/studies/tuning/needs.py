@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from msgspec.structs import replace
+
 from topologies.faults.stated_batteries import stated_batteries
-from topologies.planning.airtime import observation_bytes
-from topologies.planning.architectures.gossip_media import PART_SIZES
+from topologies.planning.architectures.gossip import on_demand_series
 from topologies.planning.experiment import Experiment
 from topologies.planning.sleep_state import resumption_works, reuses_connection
 from topologies.spec.architectures.gossip import GossipOptions
@@ -29,12 +30,11 @@ def full_handshakes(experiment: Experiment) -> bool:
     return experiment.spec.tls is True and resumption_works(experiment)
 
 
-def large_observations(experiment: Experiment) -> bool:
-    """Whether gossip may split an observation into parts."""
+def copied_pictures(experiment: Experiment) -> bool:
+    """Whether gossip copies observations everywhere that it could send on demand."""
     assert isinstance(experiment.options, GossipOptions)
-    part_bytes = experiment.options.part_bytes or min(PART_SIZES)
-    sizes = [observation_bytes(sensor) for sensors in experiment.sources.values() for sensor in sensors]
-    return max(sizes, default=0) > part_bytes
+    on_demand = replace(experiment.options, pictures="on-demand")
+    return on_demand_series(experiment, on_demand) != on_demand_series(experiment, experiment.options)
 
 
 def memory_loss(experiment: Experiment) -> bool:
