@@ -8,10 +8,11 @@ Once a sink has kept the item, it replaces the item with an empty one of the sam
 spreads and is repaired like any small item. It ends the deferred fetches, frees the copies on the path, and
 makes the digests agree again.
 
-A device that gets no tombstone within `GossipConfig.copy_after_s` fetches the item after all. So a broken
-path or a dead sink needs no further mechanism: the item is then copied everywhere.
+Digests list only complete items, so they do not tell a neighbour that was away about a deferred one. A device
+therefore repeats the offer while no tombstone comes. If none comes within `GossipConfig.copy_after_s`, it
+fetches the item after all. The item is then copied everywhere, and outlives its camera.
 
-That time starts again with the tombstone of each item that was offered earlier, which shows that the sink is
+These times start again with the tombstone of each item that was offered earlier, which shows that the sink is
 working through a backlog. Copies would slow it down, and so cause further copies.
 """
 
@@ -21,9 +22,13 @@ from collections.abc import Container
 
 from edge.gossip.config import GossipConfig
 from edge.gossip.fetch import MISSING_MAX, FetchScheduler
-from edge.gossip.messages import ItemId
+from edge.gossip.messages import ItemId, Offer
 from underlay.node import Context
 from underlay.support.bounded import BoundedMap
+
+REMIND = "remind"
+REMINDERS = 8
+"""How often an offer is repeated within `copy_after_s`."""
 
 
 class OnDemand:
@@ -36,6 +41,7 @@ class OnDemand:
         """The items for which a neighbour's check is waiting (`checking`). They are never deferred."""
         self._deferred = BoundedMap[ItemId, None](MISSING_MAX)
         """The deferred items, in the order of their first offers. A repeated offer changes nothing."""
+        self._reminds = False
 
     def defer(self, ctx: Context, key: ItemId) -> None:
         """Postpone the fetch of a newly offered item, unless it is needed here."""
@@ -43,7 +49,28 @@ class OnDemand:
         if self._config.copy_after_s is None or needed or key in self._deferred:
             return
         self._deferred.put(key, None)
+        if not self._reminds:
+            self._reminds = True
+            ctx.set_timer(REMIND, self._config.copy_after_s / REMINDERS)
         self._fetch.defer(key, until_s=ctx.now + self._config.copy_after_s)
+
+    def reminders(self, ctx: Context) -> list[Offer]:
+        """The offers to repeat now: those of the items that have been deferred since the last call."""
+        assert self._config.copy_after_s is not None
+        interval_s = self._config.copy_after_s / REMINDERS
+        tracked = ((key, self._fetch.missing.get(key)) for key in self._deferred)
+        waiting = [
+            (key, missing) for key, missing in tracked if missing and missing.deferred_until_s > ctx.now
+        ]
+        self._reminds = bool(waiting)
+        if waiting:
+            ctx.set_timer(REMIND, interval_s)
+        stalled_s = ctx.now - interval_s + self._config.copy_after_s
+        return [
+            Offer(key, missing.count, missing.hops + 1, eager=False)
+            for key, missing in waiting
+            if missing.deferred_until_s <= stalled_s
+        ]
 
     def defer_later_items(self, ctx: Context, kept: ItemId) -> None:
         """Restart the deferral of the items that were offered after `kept`, which a sink has just stored.

@@ -57,7 +57,7 @@ from edge.gossip.messages import (
     StreamId,
 )
 from edge.gossip.offers import OFFER, Offering
-from edge.gossip.on_demand import OnDemand
+from edge.gossip.on_demand import REMIND, OnDemand
 from edge.gossip.overlay import WATCH, Overlay
 from edge.gossip.repair import FETCH, Repair
 from edge.gossip.retention import Retention
@@ -164,11 +164,13 @@ class Plumtree(Node, Holder):
             self._offering.on_aware(peer, want.item)
         self._server.serve(ctx, peer, graft)
 
-    def _eager_push(self, ctx: Context, message: Gossip | Offer, source: str | None) -> None:
+    def _eager_push(
+        self, ctx: Context, message: Gossip | Offer, source: str | None, *, repeated: bool = False
+    ) -> None:
         """Send to the eager neighbours except `source`, and broadcast on the channel if needed."""
         if source is not None and ctx.device in self.config.leaves:  # A leaf sends only its own items.
             return
-        if isinstance(message, Offer):
+        if isinstance(message, Offer) and not repeated:
             self._offering.on_pushed(ctx, message, source)
         for peer in self.tree.eager:
             if peer != source:
@@ -399,6 +401,10 @@ class Plumtree(Node, Holder):
                 self._channel.request_missing(ctx)
             case (name, ItemId() as key) if name == OFFER:
                 self._offering.repeat(ctx, key)
+            case _ if timer == REMIND:
+                for offer in self._on_demand.reminders(ctx):
+                    source = next(iter(self.fetch.missing[offer.item].sources))
+                    self._eager_push(ctx, offer, source, repeated=True)
             case (name, str(peer)) if name == CHECK:
                 self._checking.check(ctx, peer)
             case _ if timer == ALARM:
