@@ -41,6 +41,8 @@ class Deadlines(msgspec.Struct, frozen=True):
     def longest_s(self) -> float:
         return max([self.run_s, *self.by_kind_s.values()])
 
-    def text(self, write: Callable[[float], str] = run_time) -> str:
+    def text(self, write: Callable[[float], str] = run_time, *, in_sentence: bool = False) -> str:
         own = [f"{kind} {write(deadline_s)}" for kind, deadline_s in sorted(self.by_kind_s.items())]
+        if in_sentence and own:
+            return f"{write(self.run_s)} ({', '.join(own)})"
         return "; ".join([write(self.run_s), *own])

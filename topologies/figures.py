@@ -166,6 +166,8 @@ class Run(Section, title="The run"):
     """Who must receive every observation: `storage` or `all`."""
     deadline_s = Figure("run.deadline_s", NOTE)
     """The longest latency that is on time."""
+    deadline_s_of_ = Figure("run.kind_deadlines_s.*", NOTE)
+    """The deadline of a kind of data, if it differs from `deadline_s`."""
     tier_kind = Figure("tier.kind", NOTE)
     """The kind of storage."""
     weight = Figure("survivors.weight", NOTE)

@@ -23,6 +23,7 @@ from gateway.mapreduce.model.job import JobSource
 from gateway.mapreduce.output.diagnosis import diagnose
 from gateway.mapreduce.output.results import Result, Table
 from gateway.rules import FIELD_MISSING, NO_MATCH
+from topologies.deadlines import Deadlines
 from topologies.formats import cell_text
 from topologies.manifest import JOBS_FILE
 from topologies.notebook_view import ROWS_MAX, Displayed, View
@@ -133,13 +134,16 @@ class JobResult(Displayed, msgspec.Struct, frozen=True):
         return View(self.name, [self.outcome], skipped, self.table.columns, rows, len(self.table.rows))
 
 
+_NO_DEADLINE = Deadlines(inf)
+
+
 def collect(
     folder: Path,
     combined: Mapping[str, CombineConfig] | None = None,
     planned: Planned = (),
     replayed_units: Mapping[str, str] | None = None,
     *,
-    deadline_s: float = inf,
+    deadlines: Deadlines = _NO_DEADLINE,
     sinks: Sequence[str] = (),
     time_lapse: float | None = None,
 ) -> tuple[JobResult, ...]:
@@ -147,10 +151,10 @@ def collect(
 
     `combined` holds each device's configuration for in-network aggregation, if that was used. `planned`
     has the spec's jobs with their times. Those that never ended get a result that says so. An observation is
-    late if it takes more than `deadline_s` to reach one of the `sinks`.
+    late if it takes longer than its deadline to reach one of the `sinks`.
     """
     in_network = _InNetworkRecords(combined) if combined else None
-    records = _JobRecords(planned, in_network, deadline_s, sinks)
+    records = _JobRecords(planned, in_network, deadlines, sinks)
     for record in read_trace(folder / "trace.jsonl"):
         records.add(record)
     units = dict(replayed_units or {})
@@ -213,9 +217,13 @@ class _JobRecords:
     """Collects the trace records of jobs, and of the observations that they should have read."""
 
     def __init__(
-        self, planned: Planned, in_network: _InNetworkRecords | None, deadline_s: float, sinks: Sequence[str]
+        self,
+        planned: Planned,
+        in_network: _InNetworkRecords | None,
+        deadlines: Deadlines,
+        sinks: Sequence[str],
     ) -> None:
-        self._deadline_s = deadline_s
+        self._deadlines = deadlines
         self._sinks = sinks
         self._arrived_s: dict[str, float] = {}
         self._stored_s: dict[str, float] = {}
@@ -353,8 +361,11 @@ class _JobRecords:
         ]
         # It has read those that were stored first.
         missed = sorted(due, key=self._stored_s.__getitem__)[read:]
-        late = [id_ for id_ in missed if self._arrived_s[id_] - self._stored[id_].t_gen > self._deadline_s]
-        return len(missed), len(late)
+        return len(missed), sum(map(self._was_late, missed))
+
+    def _was_late(self, id_: str) -> bool:
+        stored = self._stored[id_]
+        return self._arrived_s[id_] - stored.t_gen > self._deadlines.of(stored.kind)
 
 
 class _InNetworkRecords:

@@ -8,7 +8,6 @@ missed. Each observation goes to the local dissemination node as `Observed`.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from functools import partial
 from hashlib import shake_128
 from heapq import merge
 from itertools import count
@@ -302,11 +301,14 @@ class Sensors(Node):
                 due.append((due_s, sensor_index))
         return [(due_s, self._sensors[sensor_index].kind) for due_s, sensor_index in sorted(due)]
 
-    def due_times_s(self, device: str) -> Iterator[float]:
-        """The times of `schedule`, one by one and without an end."""
+    def endless_schedule(self, device: str) -> Iterator[tuple[float, str]]:
+        """Like `schedule`, but one by one and without an end."""
         self._load_tracks(device)
-        times_s = (map(partial(self._due_s, index), count()) for index in range(len(self._sensors)))
-        return merge(*times_s)
+
+        def of_sensor(index: int) -> Iterator[tuple[float, str]]:
+            return ((self._due_s(index, k), self._sensors[index].kind) for k in count())
+
+        return merge(*map(of_sensor, range(len(self._sensors))), key=lambda due: due[0])
 
     def observations(self, device: str) -> Iterator[Observation]:
         """Every scheduled observation, sensor by sensor, with its due time as `t_gen`."""

@@ -189,7 +189,7 @@ def record_run(
         timing: dict[str, Any] = {
             "dilation": factor,
             "warmup_s": spec.counted_s[0],
-            "deadline_s": spec.deadline_s,
+            "deadline_s": spec.deadlines.shortest_s,
         }
         if may_repeat:
             timing["stop_if_late"] = stop_rule
@@ -281,7 +281,7 @@ def _write_job_results(experiment: Experiment, folder: Path) -> None:
         tree,
         experiment.jobs,
         _sensor_units(experiment),
-        deadline_s=experiment.spec.deadline_s,
+        deadlines=experiment.spec.deadlines,
         sinks=experiment.topology.sinks,
         time_lapse=experiment.spec.time_lapse,
     )

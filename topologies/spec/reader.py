@@ -67,7 +67,7 @@ from topologies.spec.validation.rules import (
     check_times,
 )
 from topologies.spec.validation.sensor_rules import with_plain_kinds
-from topologies.spec.validation.timing import with_fitted_defaults
+from topologies.spec.validation.timing import with_deadline_of_sensors, with_fitted_defaults
 from underlay.diagnostics import report
 from underlay.durations import with_numbers
 from underlay.errors import ErrorList, InputError
@@ -237,6 +237,8 @@ def _resolve_network_and_sensors(draft: Draft) -> None:
     # The default devices of sensors and of the broker depend on the network that `with_own_names` has chosen.
     spec = with_sensors_on_all_birdhouses(spec, draft.written("sensor"))
     spec = with_plain_kinds(spec)
+    if draft.written("deadline_s") is None:
+        spec = with_deadline_of_sensors(spec)
     draft.spec = _with_default_broker(spec)
 
 

@@ -178,7 +178,7 @@ REMEDIES = {
     **dict.fromkeys(("delay", "slow-answers"), _link(delay_ms=1, jitter_ms=0)),
     **dict.fromkeys(("round-trips", "windows"), _spec(caching={"window": 64}, gossip={"window_parts": 256})),
     "short-timeout": _spec(caching={"ack_timeout_s": 30}),
-    **dict.fromkeys(("slow-start", "too-large", "refused"), _small_readings),
+    **dict.fromkeys(("slow-start", "behind-pictures", "too-large", "refused"), _small_readings),
     "tcp-window": _spec(tcp={"window_segments": 45}),
     **dict.fromkeys(("worker", "work"), _spec(offload={"work_s": 0})),
     "polling": _spec(caching={"observe": True}),

@@ -69,6 +69,16 @@ def test_the_rate_so_far_agrees_with_the_ledger_of_a_run(tmp_path, architecture,
     assert (frame.on_time, frame.decided) == (fates.on_time, fates.scheduled)
 
 
+@pytest.mark.experiment
+def test_the_rate_so_far_judges_each_kind_by_its_own_deadline(tmp_path):
+    spec = tomllib.loads(BEDS) | {"duration_s": 4500, "fault": FAULTS}
+    spec["sensor"] = [*spec["sensor"], {"kind": "co2", "period_s": 97, "deadline_s": 400}]
+    run = birdhouse.run(spec, "star", fabric="simulation", report=False, out=tmp_path / "run")
+    frame = frame_at(pane_of(live_experiment(spec, "star")), run.manifest.stop_s)
+    fates = run.summary.ledger.fates
+    assert (frame.on_time, frame.decided) == (fates.on_time, fates.scheduled)
+
+
 def test_a_worker_is_marked():
     variant = {"lodge": {"of": "offload", "options": {"at": "hub", "work_s": 1}}}
     pane = pane_of(live_experiment(tomllib.loads(BEDS) | {"variant": variant}, "lodge"))
@@ -254,7 +264,7 @@ def test_the_counts_need_no_more_memory_as_time_passes():
         for device in experiment.sources:
             scoreboard.lose_skipped(device, is_running=device == "kale")
         if sequence % 3000 == 2999:
-            state = [vars(source) | {"due_times_s": None} for source in scoreboard._sources.values()]
+            state = [vars(source) | {"schedule": None} for source in scoreboard._sources.values()]
             sizes.append(len(pickle.dumps(state)))
     assert scoreboard.piles()["kale"] == (0, 4500, 0)
     assert sizes[2] <= sizes[0] + 20

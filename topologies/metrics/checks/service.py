@@ -200,7 +200,7 @@ def ran_ahead(trace: TraceData) -> str:
         if last_made:
             leads.append((last_due_s - last_made.t_s, source))
     ahead_s, source = max(leads, default=(0.0, ""))
-    if ahead_s <= trace.manifest.deadline_s or not trace.counted.schedule_known:
+    if ahead_s <= trace.manifest.deadlines.shortest_s or not trace.counted.schedule_known:
         return ""
     return (
         f"The fast clock of {source} generated its observations up to {ahead_s:.1f} s early, "

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from math import inf, isinf
 
+from topologies.deadlines import Deadlines
 from topologies.ranking import contenders as by
 from topologies.ranking.contenders import Contender, Criterion, ranked
 from topologies.ranking.elimination import Standing, best_at, ranking, worst_kind_first
@@ -110,7 +111,7 @@ def _against_deadline(latency: Criterion, field: Sequence[Contender]) -> Criteri
     So is one within the machine's own lateness.
     """
     runs = [run for contender in field for run in contender.runs]
-    deadline_s = min((run.row.get("deadline_s") or 0.0 for run in runs), default=0.0)
+    deadline_s = min((Deadlines.of_row(run.row).shortest_s for run in runs), default=0.0)
     late_s = max((run.tolerated_lateness_s or 0.0 for run in runs), default=0.0)
     return latency._replace(floor=max(DEADLINE_TIE * deadline_s, late_s))
 

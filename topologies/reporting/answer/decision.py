@@ -10,6 +10,7 @@ from collections.abc import Iterator, Sequence
 from enum import Enum
 from typing import NamedTuple
 
+from topologies.deadlines import Deadlines
 from topologies.ranking import contenders as by
 from topologies.ranking.contenders import Contender, Criterion, Rank, RunRow, ranked
 from topologies.ranking.elimination import Standing, best_at, worst_kind_first
@@ -34,7 +35,7 @@ def _stored_late(row: by.Row) -> bool:
     if not row.get("storage_reason"):
         return False
     latency_s = by.STORAGE_LATENCY.value(row) or 0.0
-    return bool(latency_s > row["deadline_s"])
+    return bool(latency_s > Deadlines.of_row(row).longest_s)
 
 
 class Harm(Enum):

@@ -261,10 +261,10 @@ def _results(shown: Sequence[ShownRun], palette: Palette) -> Values:
 
 
 def _deadline_text(summaries: Sequence[Summary]) -> str:
-    deadlines_s = {summary.run.deadline_s for summary in summaries}
-    if len(deadlines_s) > 1:
+    first = summaries[0].run.deadlines
+    if any(summary.run.deadlines != first for summary in summaries):
         return "each run’s deadline"
-    return exact_seconds(min(deadlines_s))
+    return first.text(exact_seconds, in_sentence=True)
 
 
 def _caption_values(compared: Sequence[Summary]) -> Values:

@@ -85,9 +85,8 @@ def playback_section(shown: Sequence[ShownRun], excerpts: Excerpts | None = None
     data = _playback(runs, sampled, sampling)
     notes += _fault_list(runs[0])
     window = f"{run_time(manifest.warmup_s, 0)} to {run_time(manifest.stop_s, 0)}"
-    notes.append(
-        f"It counts what was due from {window}, with a deadline of {manifest.deadlines.text(exact_seconds)}."
-    )
+    deadlines = manifest.deadlines.text(exact_seconds, in_sentence=True)
+    notes.append(f"It counts what was due from {window}, with a deadline of {deadlines}.")
     if not data.devices:
         notes.append(f"Maps are drawn for up to {MAPPED_DEVICES_MAX} devices.")
     elif any(

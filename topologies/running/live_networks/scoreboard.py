@@ -21,6 +21,7 @@ from edge.intervals import GAPS_MAX, Intervals
 from edge.sensors.sensor import Sensors
 from topologies.metrics.records.observations import PUNCTUAL_S
 from topologies.planning.experiment import Experiment
+from underlay.clock import DeviceClock
 from underlay.tracing.trace import Record
 
 _RESOLUTION_S = 1e-6
@@ -31,6 +32,7 @@ _RESOLUTION_S = 1e-6
 class _Reading:
     start_s: float
     """Its deadline runs from here."""
+    deadline_s: float
     awaited_at: set[str]
     is_made: bool = False
 
@@ -38,9 +40,9 @@ class _Reading:
 class _Source:
     """The readings of one device, by sequence number."""
 
-    def __init__(self, due_times_s: Iterator[float]) -> None:
-        self.due_times_s = due_times_s
-        self.next_due_s = next(due_times_s)
+    def __init__(self, schedule: Iterator[tuple[float, str]], clock: DeviceClock) -> None:
+        self.schedule = ((clock.global_s(due_s), kind) for due_s, kind in schedule)
+        self.next_due_s, self.next_kind = next(self.schedule)
         self.next_sequence = 0
         self.undecided: OrderedDict[int, _Reading] = OrderedDict()
         self.piled: set[int] = set()
@@ -78,14 +80,14 @@ class Scoreboard:
         self.decided = 0
         topology = experiment.topology
         self._warmup_s = experiment.spec.warmup_s
-        self._deadline_s = experiment.spec.deadline_s + _RESOLUTION_S
+        self._deadlines = experiment.spec.deadlines
         self._sink = topology.sink
         self._sinks = topology.sinks
         self._subscribers = {self._subscriber_at(device) for device in experiment.subscribers}
         self._sources: dict[str, _Source] = {}
         for device, sensors in experiment.sources.items():
             clock = topology.network.device(device).clock
-            self._sources[device] = _Source(map(clock.global_s, Sensors(sensors).due_times_s(device)))
+            self._sources[device] = _Source(Sensors(sensors).endless_schedule(device), clock)
 
     def piles(self) -> dict[str, tuple[int, int, int]]:
         """See `PaneFrame.piles`."""
@@ -141,11 +143,8 @@ class Scoreboard:
         for device, source in self._sources.items():
             while source.next_due_s <= now_s:
                 self._add_next(device)
-            while source.undecided:
-                sequence, reading = next(iter(source.undecided.items()))
-                if now_s - reading.start_s <= self._deadline_s:
-                    break
-                del source.undecided[sequence]
+            for sequence in list(self._expired(source, now_s)):
+                reading = source.undecided.pop(sequence)
                 self.decided += len(reading.awaited_at)
                 if sequence in source.piled:
                     source.piled.remove(sequence)
@@ -153,12 +152,22 @@ class Scoreboard:
                 elif not reading.is_made:
                     source.unmade.add(sequence)
 
+    def _expired(self, source: _Source, now_s: float) -> Iterator[int]:
+        shortest_s = self._deadlines.shortest_s
+        for sequence, reading in source.undecided.items():
+            if now_s - reading.start_s <= shortest_s:
+                return
+            if now_s - reading.start_s > reading.deadline_s:
+                yield sequence
+
     def _add_next(self, device: str) -> None:
         source = self._sources[device]
         if source.next_due_s >= self._warmup_s:
-            source.undecided[source.next_sequence] = _Reading(source.next_due_s, self._subscribers - {device})
+            deadline_s = self._deadlines.of(source.next_kind) + _RESOLUTION_S
+            reading = _Reading(source.next_due_s, deadline_s, self._subscribers - {device})
+            source.undecided[source.next_sequence] = reading
         source.next_sequence += 1
-        source.next_due_s = next(source.due_times_s)
+        source.next_due_s, source.next_kind = next(source.schedule)
 
     def _on_generated(self, device: str, sequence: int, t_s: float) -> None:
         source = self._sources[device]
@@ -186,7 +195,7 @@ class Scoreboard:
         if reading is not None and subscriber in reading.awaited_at:
             reading.awaited_at.remove(subscriber)
             self.decided += 1
-            if t_s - reading.start_s <= self._deadline_s:
+            if t_s - reading.start_s <= reading.deadline_s:
                 self.on_time += 1
 
     def _subscriber_at(self, device: str) -> str:

@@ -90,5 +90,11 @@ def _idle_per_s(spec: Spec, outline: Outline) -> float:
     per_s = _CLOCK_PER_S + outline.size * outline.mean_hops / interval_s
     if spec.storage.kind != "sink":
         groups = spec.storage.groups + 1 if spec.storage.kind == "sharded" else 1
-        per_s += groups * spec.storage.replicas * _REPLICA_PER_S * _TIMER_S / min(interval_s, spec.deadline_s)
+        per_s += (
+            groups
+            * spec.storage.replicas
+            * _REPLICA_PER_S
+            * _TIMER_S
+            / min(interval_s, spec.deadlines.shortest_s)
+        )
     return per_s

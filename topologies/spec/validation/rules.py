@@ -23,7 +23,7 @@ from topologies.spec.validation.fault_rules import check_faults
 from topologies.spec.validation.keys import UNKNOWN_KEY, unknown_choice, value_errors
 from topologies.spec.validation.partial_table import Undecided
 from topologies.spec.validation.plain import check_plain
-from topologies.spec.validation.sensor_rules import check_sensor_kind
+from topologies.spec.validation.sensor_rules import check_deadlines, check_sensor_kind
 from topologies.spec.validation.timing import TIMING_KEYS, check_start, check_window
 from underlay.errors import InputError, unknown
 
@@ -39,6 +39,8 @@ def check_rules(draft: Draft) -> None:
         errors.check(check_plain, spec)
     for key, sensor in draft.tables("sensor").items():
         errors.check(_check_sensor, sensor, key)
+    if draft.knows("sensor", "deadline_s"):
+        errors.check(check_deadlines, spec)
     if (
         (draft.written("replay_speed") or 1) != 1
         and draft.knows("sensor")

@@ -59,6 +59,27 @@ def check_sensor_kind(sensor: SensorSettings, key: str) -> None:
         raise InputError(f"{kind!r} cannot be a kind", key=f"{key}.kind", hint=hint)
 
 
+def check_deadlines(spec: Spec) -> None:
+    """Raise InputError unless each kind has one deadline. An observation tells its kind, but not its sensor."""
+    first_of_kind: dict[str, int] = {}
+    for n, sensor in enumerate(spec.sensor):
+        kind = plain_name(sensor.kind)[:32] if sensor.file and not sensor.is_log else sensor.kind
+        key = f"sensor[{n}].deadline_s"
+        if sensor.deadline_s and sensor.file and not kind:
+            hint = "give each kind of the file a [[sensor]] with its `kind`"
+            raise InputError("applies to one kind, but a file may have several", key=key, hint=hint)
+        if sensor.deadline_s and kind != sensor.kind:
+            raise InputError("needs the kind as it is sent", key=key, hint=f'write kind = "{kind}"')
+        first = first_of_kind.setdefault(kind, n)
+        first_s = spec.sensor[first].deadline_s or spec.deadline_s
+        deadline_s = sensor.deadline_s or spec.deadline_s
+        if deadline_s != first_s:
+            problem = (
+                f"{kind} has a deadline of {deadline_s:g} s here, but of {first_s:g} s in sensor[{first}]"
+            )
+            raise InputError(problem, key=key, hint="set the same deadline_s in both, or use two kinds")
+
+
 def _check_values(sensor: SensorSettings, key: str) -> None:
     if not sensor.describes_values and not sensor.unit:
         return
