@@ -104,11 +104,11 @@ def build_experiment(
     )
     _validate(experiment)
     planned = with_room_for_wakeups(experiment, topology)
-    planned = with_spare_radios(with_feasible_fallbacks(planned, experiment.sources, spec.deadline_s))
+    planned = with_spare_radios(with_feasible_fallbacks(planned, experiment.sources, spec.deadlines))
     with_modems = with_modem_modes(
         planned,
         experiment.sources,
-        spec.deadline_s,
+        spec.deadlines,
         stay_attached=wants_connections_kept(experiment),
         may_withhold=architecture in (PROTOCOL, OFFLOAD),
     )

@@ -1,4 +1,4 @@
-"""Finds the hops that a `degrade` slows down for longer than the deadline. Timers must suit them.
+"""Finds the hops that a `degrade` slows down for longer than a deadline. Timers must suit them.
 
 Timers for a fast link fill a slow one with repetitions, and nothing arrives. After a shorter fault the
 retries still meet the deadline, so the timers stay fast. As with `detours`, a link counts only if it can
@@ -44,7 +44,7 @@ def slowed_hops(
         specs = {pair: state.degraded(*pair, hops[pair].spec) for pair in fault.hops(topology.network)}
         is_slower = any(packet_s(specs[pair]) > packet_s(slowed.get(pair, hops[pair].spec)) for pair in specs)
         carries = all(
-            can_carry(Hop(hops[pair].medium, specs[pair]), sources[name], spec.deadline_s)
+            can_carry(Hop(hops[pair].medium, specs[pair]), sources[name], spec.deadlines)
             for name, route in routes.items()
             for pair in specs
             if pair in route
@@ -55,18 +55,18 @@ def slowed_hops(
 
 
 def _lasting(spec: Spec, topology: Topology, faults: Sequence[TimedFault]) -> Iterator[Degrade]:
-    """The `degrade` faults that last longer than the deadline, or may do so once they are triggered."""
+    """The `degrade` faults that last longer than a deadline, or may do so once they are triggered."""
     state = NetworkState(topology.network, faults)
     starts_s: dict[int | None, float] = {}
     for timed in faults:
         change = state.apply(timed.fault, timed.number, timed.ends)
         starts_s[change.number] = timed.at_s
         for number, fault in change.ended.items():
-            if isinstance(fault, Degrade) and timed.at_s - starts_s[number] > spec.deadline_s:
+            if isinstance(fault, Degrade) and timed.at_s - starts_s[number] > spec.deadlines.shortest_s:
                 yield fault
     yield from (fault for fault in state.holds.values() if isinstance(fault, Degrade))
     if spec.has_triggers:
         for source in Schedule(spec, topology).sources.values():
-            if (source.table.for_s or inf) > spec.deadline_s:
+            if (source.table.for_s or inf) > spec.deadlines.shortest_s:
                 verbs = (verb for target in source.targets for verb in target.verbs)
                 yield from (verb for verb in verbs if isinstance(verb, Degrade))

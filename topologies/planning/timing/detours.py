@@ -59,7 +59,7 @@ def detours_of(
             if pair is None or times_s[pair] <= limit or (device, pair) in backups:
                 continue
             carried = (sensors for name, sensors in sources.items() if pair in router.pairs(name, sink))
-            if all(can_carry(hops[pair], sensors, spec.deadline_s) for sensors in carried):
+            if all(can_carry(hops[pair], sensors, spec.deadlines) for sensors in carried):
                 backups[device, pair] = failure
     return tuple(dict.fromkeys(backups.values()))
 

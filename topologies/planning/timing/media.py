@@ -15,6 +15,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from msgspec.structs import replace
 
 from edge.sensors.sensor import SensorConfig
+from topologies.deadlines import Deadlines
 from topologies.network.topology import Topology
 from topologies.planning.airtime import HEADER_BYTES, airtime_s, observation_bytes
 from underlay.faults.verb import Pair
@@ -25,7 +26,7 @@ from underlay.paths.routes import Router
 
 
 def with_feasible_fallbacks(
-    topology: Topology, sources: Mapping[str, Sequence[SensorConfig]], deadline_s: float
+    topology: Topology, sources: Mapping[str, Sequence[SensorConfig]], deadlines: Deadlines
 ) -> Topology:
     """Plan each hop for the slowest medium that it uses and that can carry the data, else for the fastest."""
     network = topology.network
@@ -42,7 +43,7 @@ def with_feasible_fallbacks(
     too_slow: set[tuple[frozenset[str], str]] = set()
     for pair, hop in all_hops(network):
         sensors = [sensor for source in carried.get(pair, ()) for sensor in sources.get(source, ())]
-        if not can_carry(hop, sensors, deadline_s):
+        if not can_carry(hop, sensors, deadlines):
             too_slow.add((frozenset(pair), hop.medium.name))
     media: dict[Pair, str] = {}
     for pair, names in used.items():
@@ -74,14 +75,15 @@ def with_spare_radios(topology: Topology) -> Topology:
     return replace(topology, network=replace(network, devices=devices))
 
 
-def can_carry(hop: Hop, sensors: Iterable[SensorConfig], deadline_s: float) -> bool:
-    """Whether each observation arrives within the deadline, and all together fit into the duty cycle."""
+def can_carry(hop: Hop, sensors: Iterable[SensorConfig], deadlines: Deadlines) -> bool:
+    """Whether each observation arrives within its deadline, and all together fit into the duty cycle."""
     medium, spec = hop
     load_ratio = 0.0
     for sensor in sensors:
         size_bytes = observation_bytes(sensor)
         sending_s = airtime_s(spec, size_bytes)
-        if 1e-3 * spec.delay_ms + sending_s + spec.silence_s(size_bytes + HEADER_BYTES) > deadline_s:
+        latency_s = 1e-3 * spec.delay_ms + sending_s + spec.silence_s(size_bytes + HEADER_BYTES)
+        if latency_s > deadlines.of(sensor.kind):
             return False
         load_ratio += sending_s / sensor.period_s
     return load_ratio < (medium.duty_cycle_ratio if isinstance(medium, Channel) else spec.duty_cycle_ratio)

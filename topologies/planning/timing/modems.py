@@ -22,6 +22,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from edge.sensors.sensor import SensorConfig, Sensors
+from topologies.deadlines import Deadlines
 from topologies.network.topology import Topology
 from topologies.planning.airtime import airtime_s, observation_bytes
 from topologies.planning.sensing.timers import batch_period_s
@@ -53,7 +54,7 @@ class _Sample(NamedTuple):
 def with_modem_modes(
     topology: Topology,
     sources: Mapping[str, Sequence[SensorConfig]],
-    deadline_s: float,
+    deadlines: Deadlines,
     *,
     stay_attached: bool = False,
     may_withhold: bool = False,
@@ -80,6 +81,7 @@ def with_modem_modes(
         samples = [_sample(device, by_day, route, pace[name].round_trip_s)]
         if len(by_night) < len(by_day):  # Over a year, days and nights are about equally long.
             samples.append(_sample(device, by_night, route, pace[name].round_trip_s))
+        deadline_s = min((deadlines.of(sensor.kind) for sensor in by_day), default=deadlines.run_s)
         allowed = _attached_if_too_slow(device.power, deadline_s)
         power = _cheapest(allowed, samples, stay_attached=stay_attached)
         if may_withhold:
@@ -93,7 +95,7 @@ def _may_switch_off(device: Device) -> bool:
 
 
 def _attached_if_too_slow(power: Power, deadline_s: float) -> Power:
-    """Keep an automatic modem in standby if attaching alone would make every observation late."""
+    """Keep an automatic modem in standby if attaching alone would make every observation of a kind late."""
     radios = []
     for fitted in power.radios:
         is_too_slow = fitted.modem == "auto" and power.board.boot_s + fitted.radio.attach_s >= deadline_s

@@ -60,7 +60,7 @@ def check_sensor_kind(sensor: SensorSettings, key: str) -> None:
 
 
 def check_deadlines(spec: Spec) -> None:
-    """Raise InputError unless each kind has one deadline. An observation tells its kind, but not its sensor."""
+    """Raise InputError unless each kind has one deadline. An observation does not tell its sensor."""
     first_of_kind: dict[str, int] = {}
     for n, sensor in enumerate(spec.sensor):
         kind = plain_name(sensor.kind)[:32] if sensor.file and not sensor.is_log else sensor.kind
