@@ -68,7 +68,7 @@ def comparison(tmp_path_factory):
     )
 
 
-@pytest.mark.experiment
+@pytest.mark.integration
 def test_a_curve_meets_the_deadline_at_the_on_time_rate_of_its_kind(comparison):
     panels = comparison.plot().axes
     assert [axes.get_title() for axes in panels] == ["photograph", "temperature"]
@@ -85,7 +85,7 @@ def test_a_curve_meets_the_deadline_at_the_on_time_rate_of_its_kind(comparison):
             assert np.interp(inf, latencies_s, percent) == pytest.approx(100 * arrived)
 
 
-@pytest.mark.experiment
+@pytest.mark.integration
 def test_a_latency_column_selects_its_kind(comparison):
     for result in (comparison, comparison.runs[0]):
         (axes,) = result.plot(figure="latency_p99_s_of_photograph").axes
