@@ -42,6 +42,7 @@ nav:
           - Choose an architecture's settings: compare/disseminations.md
           - Read a comparison: compare/comparisons.md
           - Watch a comparison: compare/playback.md
+          - Study a site of cameras: compare/cameras.md
           - Choose where the processing runs: compare/offloading.md
           - Write your own protocol: compare/own-protocol.md
           - Use Python: start/python.md
