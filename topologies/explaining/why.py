@@ -189,6 +189,11 @@ def reason_details(reason: Reason) -> Iterator[str]:
         yield f"{reason.after_repair:,} of them after the fault ended, while the network was recovering"
     if reason.afterwards:
         yield f"after the deadline, {reason.afterwards}"
+    if reason.cause == "behind-pictures":
+        if "sensor.urgent" in reason.keys:
+            yield "to let it overtake them, set urgent = true in its [[sensor]]"
+        if "tcp.window_segments" in reason.keys:
+            yield "an urgent reading still waits in the link's queue; a small tcp.window_segments shortens it"
 
 
 def limit_line(limit: Limit) -> str:

@@ -21,9 +21,8 @@ from topologies.metrics.records.observations import GeneratedObservation
 from underlay.faults.verb import Pair
 
 _WAIT_RATIO_MIN = 0.5
-_BOTTLENECKS = ("link", "channel", "duty-cycle")
-"""Causes that remain true, because they say why the pictures were slow."""
-_SYMPTOMS = ("link-queue", "window", "slow-start", "delay", "unknown", *FRAME_LOSSES)
+_SYMPTOMS = ("link", "channel", "duty-cycle", "link-queue", "window", "slow-start", "delay", "unknown")
+"""The causes that a wait behind pictures may be mistaken for, besides lost frames."""
 
 
 class PicturesAhead:
@@ -41,7 +40,7 @@ class PicturesAhead:
         architectures = ("star",) if is_urgent else ("star", "caching")
         if self._trace.schedule.architecture not in architectures or self._is_picture(case):
             return finding
-        if finding.faults or finding.cause not in (*_BOTTLENECKS, *_SYMPTOMS):
+        if finding.faults or finding.cause not in (*_SYMPTOMS, *FRAME_LOSSES):
             return finding
         route = self._route(case)
         transit_s, _ = route.transit(case.size_bytes)
@@ -57,8 +56,12 @@ class PicturesAhead:
         if busy_s[hop] < _WAIT_RATIO_MIN * wait_s and not was_dropped:
             return finding
         key = "tcp.window_segments" if is_urgent else "sensor.urgent"
-        bottleneck = finding if finding.cause in _BOTTLENECKS else None
-        return on_hop("behind-pictures", hop, key)._replace(behind=bottleneck)
+        # Other saturated places, such as a radio before a slow uplink, did not hold the reading up.
+        resources = self._journeys.routes.resources.of_hop(route.forward[hop], *hop)
+        is_bottleneck = any(
+            (finding.cause, finding.place) == (resource.kind, resource.name) for resource in resources
+        )
+        return on_hop("behind-pictures", hop, key)._replace(behind=finding if is_bottleneck else None)
 
     def _busy_s(self, case: Case, route: Route, *, is_urgent: bool) -> dict[Pair, float]:
         """How long each hop of a reading's route needs for the pictures ahead of it."""

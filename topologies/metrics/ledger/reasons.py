@@ -35,7 +35,7 @@ LISTED_MAX = 5
 _NAMED_MAX = 2
 _VARIANT_OF = {"not-sent-on": "held", "hidden-terminals": "collisions", "busy-channel": "collisions"}
 """Causes with the same mechanism form one reason, which is worded after the more frequent."""
-_OVERFLOWS = ("link-queue", "receive-buffer", "queue-full", "broker-queue", "evicted", "behind-pictures")
+_OVERFLOWS = ("link-queue", "receive-buffer", "queue-full", "broker-queue", "evicted")
 
 
 def reasons(misses: Iterable[Miss]) -> tuple[Reason, ...]:
@@ -133,7 +133,7 @@ def _cause_clause(counts: Counter[Finding]) -> str:
         # The slowed pair may be elsewhere on the channel, so the place alone does not point to it.
         text += f" while {_faults(Counter(_ranked(counts)))}"
     behind = _behind(counts)
-    if not behind:
+    if not behind or cause == "behind-pictures":  # Its own words name the saturated link.
         return text
     if cause == "link-queue":  # The saturated resource names the place.
         text = "the send queue overflowed"

@@ -19,6 +19,7 @@ from topologies.planning.sleep_state import resumption_works
 from topologies.protocols.loading import load
 from topologies.spec.options import QUEUE_OPTIONS
 from topologies.spec.reader import dotted
+from topologies.spec.urgent import sent_kind
 from topologies.studies.fixes import nat, radios, structure
 from topologies.studies.fixes.changes import FACTOR, Change, keys_of, written
 from underlay.durations import DURATION_TABLES
@@ -68,6 +69,7 @@ def candidates(experiment: Experiment, ledger: Ledger) -> list[Candidate]:
         kinds["ways through the NAT"] = nat.ways_through(experiment, ledger, options_table(experiment))
         if experiment.brokers and experiment.spec.tls is True and resumption_works(experiment):
             kinds["resumed TLS sessions"] = iter([{"tls": "resumed"}])
+        kinds["urgent readings"] = _urgent(experiment, ledger)
         kinds["protocol options"] = _options(experiment)
         kinds["extra links"] = structure.extra_links(experiment)
         kinds["a second gateway"] = structure.second_gateways(experiment, ledger)
@@ -259,6 +261,14 @@ def _tcp(experiment: Experiment, hints: Sequence[str]) -> Iterator[Change]:
             value = getattr(experiment.spec.tcp, field.name)
             for other in other_values(field.type, field.name, value, experiment.spec.deadlines.shortest_s):
                 yield {key: other}
+
+
+def _urgent(experiment: Experiment, ledger: Ledger) -> Iterator[Change]:
+    sensors = list(enumerate(experiment.spec.sensor))
+    kinds = [kind for reason in ledger.reasons if "sensor.urgent" in reason.keys for kind in reason.kinds]
+    change: Change = {f"sensor.{n}.urgent": True for n, sensor in sensors if sent_kind(sensor) in kinds}
+    if change:
+        yield change
 
 
 def _rate_limits(experiment: Experiment) -> Iterator[Change]:

@@ -3,6 +3,7 @@
 import pytest
 
 from tests.topologies.simulating import simulate
+from topologies.explaining.why import reason_details
 
 # A picture needs 6.4 s on LTE-M.
 PICTURES = {"kind": "photograph", "payload_bytes": 300_000, "period_s": 20, "devices": "cam1"}
@@ -29,7 +30,8 @@ def reasons(site, folder, pictures=PICTURES, **alarm_keys):
 )
 def test_an_alarm_waits_behind_pictures(tmp_path, site, device, link):
     (reason,) = reasons(site, tmp_path, devices=device)
-    assert reason.text.endswith(f"it waited behind pictures on the link {link}")
+    assert reason.text == f"it waited behind pictures on the link {link}"
+    assert any("urgent = true" in line for line in reason_details(reason))
     assert reason.keys[0] == "sensor.urgent"
 
 
