@@ -11,7 +11,7 @@ import msgspec
 from topologies.comparison_index import read_cases
 from topologies.notebook_view import View
 from topologies.ranking.contenders import swept_keys
-from topologies.ranking.elimination import best_at
+from topologies.ranking.elimination import best_at, worst_kind_first
 from topologies.reporting.answer import lorawan, viewers
 from topologies.reporting.answer.decision import decide
 from topologies.reporting.shown_runs import ShownRun
@@ -144,7 +144,8 @@ def is_worth_tuning(runs: Sequence[ShownRun]) -> bool:
     if swept_keys(rows) or any(row.killed for row in rows) or not runs[0].manifest.has_sensors:
         return False
     headline = decide(rows)
-    if not any(best_at(headline.field, share).beaten for share in (headline.rate, viewers.FRESH)):
+    shares = [*worst_kind_first(headline.field, headline.rate), viewers.FRESH]
+    if not any(best_at(headline.field, share).beaten for share in shares):
         return False
     folders = {run.name: run.folder for run in runs}
     schedules = map(RunSchedule.read, folders.values())

@@ -8,14 +8,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 from statistics import mode
 
-from topologies.ranking.contenders import Contender, RunRow, runs_of
+from topologies.ranking.contenders import Contender, RunRow, runs_of, swept_keys
 from topologies.reporting.answer.decision import (
     OUTAGES,
     OVERLOADS,
     Harm,
     Headline,
 )
-from topologies.reporting.answer.phrases import because, in_contenders, means
+from topologies.reporting.answer.phrases import because, in_contenders, mean_of_each, means
 from underlay.wording import listed
 
 BROKEN_PROMISES = {
@@ -85,6 +85,9 @@ def _harm(harm: Harm, affected: Sequence[Contender], headline: Headline) -> str:
         harmed_contenders.append(Contender(contender.name, harmed_runs))
     amount = means(harmed_contenders, criterion)
     text = _HARMS[harm].format(amount)
+    of_each = mean_of_each(harmed_contenders, criterion)
+    if len(of_each) > 1 and not swept_keys(runs):
+        where = f" ({', '.join(of_each)}){how_often}"
     if amount == "1":
         text = text.removesuffix("s")
     return because(text + where, [_cause_of(harm, run) for run in runs])

@@ -198,15 +198,16 @@ class _Choice:
 
 def _evidence(step: Standing, choices: Sequence[Contender], leaders: Sequence[str]) -> str:
     best = span([rank.mean for rank in step.best], step.criterion)
+    by_name = values([rank.contender for rank in step.best], step.criterion, choices)
     if not step.rival:
         if len(step.best) < len(choices):  # an earlier figure excluded the others
-            best += f" for {joined([rank.name for rank in step.best])}"
+            best = by_name
         elif len(choices) > 1:
             best += " for each"
         return f"{step.criterion.noun}: {best}"
     names = [rank.name for rank in step.best]
     if len(leaders) > 1 or names != list(leaders):  # the verdict does not say whose value this is
-        best += f" for {joined(names)}"
+        best = by_name
     rival = values([step.rival.contender], step.criterion, [step.best[0].contender, step.rival.contender])
     return f"{step.criterion.noun}: {best}, against {rival}"
 
