@@ -363,6 +363,13 @@ ADDITIONS = {
     "all-subscribe": Feature({"subscribers": "all"}),
     "events": Feature(_sensor(3, kind="humidity", trigger="motion", devices=["cam2", "cam4"])),
     "replayed-file": Feature(_sensor(2.3, file=str(INPUTS / "nursery.csv"), devices="cam3")),
+    "log": Feature(
+        {
+            "sensor": [
+                {"kind": "visit", "trigger": "file", "file": str(INPUTS / "visits.csv"), "devices": "cam3"}
+            ]
+        }
+    ),
     "own-quantity": Feature(_sensor(2, kind="water_level", unit="cm", range=[-20, 340], devices="cam2")),
     "own-deadline": Feature(
         lambda draw: _sensor(

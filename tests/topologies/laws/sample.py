@@ -38,4 +38,7 @@ SAMPLE = (
     "seconds star tree wifi urgent paxos two-gateways crash",
     "minutes caching spokes cellular urgent sleep link-down",
     "seconds gossip grid wifi urgent partition",
+    "seconds star tree wifi log clocks paxos job crash",
+    "minutes gossip spokes cellular log sleep link-down",
+    "minutes unconfirmed spokes lorawan log skew-clock",
 )
