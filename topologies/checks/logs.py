@@ -32,7 +32,7 @@ def omitted_rows(experiment: Experiment) -> Iterator[Diagnostic]:
         readers = [m for m in logs if spec.sensor[m].file == sensor.file]
         if kinds := sorted(log.kinds - {spec.sensor[m].kind for m in readers}):
             message = f"no sensor replays the rows of {', '.join(kinds)}"
-            yield DATA_SKIPPED(message, "Give each kind a [[sensor]].", file=sensor.file)
+            yield DATA_SKIPPED(message, "Give each kind a [[sensor]].", key=key)
         used = {camera for m in readers for camera in cameras[m].values()}
         if unused := [camera for camera in log.rows if camera not in used]:
             message = "too few birdhouses to replay every camera of the log"
@@ -57,7 +57,7 @@ def full_queues(experiment: Experiment) -> Iterator[Diagnostic]:
 
     Devices with the same slowest medium share it, and it serves their rows in the order of time.
     """
-    rows_by_medium = defaultdict(list)
+    rows_by_medium: dict[str, list[tuple[float, str, int, float]]] = defaultdict(list)
     for device, sensors in experiment.sources.items():
         rows = [row for sensor in sensors for row in sensor.log or ()]
         if rows and (route := _route(experiment, device)):

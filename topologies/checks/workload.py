@@ -12,7 +12,7 @@ from edge.sleeping.cycle import SleepConfig
 from edge.uplinks.unconfirmed import OBSERVATION_BYTES_MAX
 from gateway.rules import NO_MATCH
 from topologies.formats import seconds
-from topologies.planning.airtime import observation_bytes
+from topologies.planning.airtime import observation_bytes, peak_bytes
 from topologies.planning.experiment import Experiment
 from topologies.planning.sensing.sensors import switched_on_s
 from topologies.planning.sensing.timers import batch_period_s, is_read_with
@@ -205,7 +205,7 @@ def replays(experiment: Experiment) -> Iterator[Diagnostic]:
 def oversized_datagrams(experiment: Experiment) -> Iterator[Diagnostic]:
     for device, device_sensors in experiment.sources.items():
         for sensor in device_sensors:
-            size = observation_bytes(sensor)
+            size = peak_bytes(sensor)
             if size > OBSERVATION_BYTES_MAX:
                 message = f"a {size:,}-byte {sensor.kind} observation exceeds one datagram and is discarded"
                 yield rules.DATAGRAM_TOO_LARGE(message, subjects=[device])

@@ -7,6 +7,7 @@ from functools import cache
 from statistics import fmean
 
 import msgspec
+from msgspec.structs import replace
 
 from edge.observation import Observation, ObservationId
 from edge.sensors.datasets import KINDS, Pictures, track
@@ -45,6 +46,11 @@ def typical_payload_bytes(kind: str) -> int:
 
 def observation_bytes(sensor: SensorConfig) -> int:
     return typical_bytes(sensor.kind, sensor.pictures, fixed_payload_bytes(sensor))
+
+
+def peak_bytes(sensor: SensorConfig) -> int:
+    """Like `observation_bytes`, but for the largest row of a log. Parts and timeouts must allow for it."""
+    return observation_bytes(replace(sensor, log=None))
 
 
 def fixed_payload_bytes(sensor: SensorConfig) -> int | None:

@@ -30,7 +30,7 @@ from edge.coap.messages import Tuning
 from edge.coap.model import EMPTY_ACK_DELAY_S
 from edge.coap.packets import BLOCK_BYTES
 from edge.sensors.sensor import SensorConfig
-from topologies.planning.airtime import observation_bytes
+from topologies.planning.airtime import peak_bytes
 from topologies.planning.experiment import Experiment
 from topologies.planning.timing.pace import paces, receive_waits_s
 from topologies.spec.architectures.caching import CachingOptions
@@ -94,7 +94,7 @@ class Legs:
         self._has_urgent = bool(experiment.urgent_kinds)
         self._subscribers = experiment.subscribers
         sensors = (sensor for device_sensors in experiment.sources.values() for sensor in device_sensors)
-        largest_bytes = max(map(observation_bytes, sensors), default=0)
+        largest_bytes = max(map(peak_bytes, sensors), default=0)
         self._bulk_window = largest_bytes // (BULK_WINDOWS * BLOCK_BYTES)
         self._hops = _hops_of(experiment, router)
         self._neighbours = Counter(a for (a, _), hop in self._hops.items() if hop.there.pacing_ratio < 1)
@@ -400,7 +400,7 @@ def _answer_bytes(experiment: Experiment, router: Router) -> dict[tuple[str, str
 
 
 def _answer_bytes_of(sensors: Iterable[SensorConfig]) -> int:
-    sizes = map(observation_bytes, sensors)
+    sizes = map(peak_bytes, sensors)
     return min(_HEADER_BYTES + max(sizes, default=0), _BLOCK_BYTES)
 
 

@@ -23,7 +23,7 @@ from edge.viewers.gossip import GossipViewers
 from edge.viewers.node import NAME as VIEWERS
 from edge.viewers.node import Series
 from topologies.network.topology import Topology
-from topologies.planning.airtime import observation_bytes
+from topologies.planning.airtime import peak_bytes
 from topologies.planning.architectures import Deployment
 from topologies.planning.architectures.gossip_media import (
     NO_MEDIUM,
@@ -208,7 +208,7 @@ def on_demand_series(experiment: Experiment, options: GossipOptions) -> list[Ser
         Series(source, sensor.kind)
         for source, sensors in experiment.sources.items()
         for sensor in sensors
-        if observation_bytes(sensor) > part_bytes[source]
+        if peak_bytes(sensor) > part_bytes[source]
     ]
     viewed = {
         request.series

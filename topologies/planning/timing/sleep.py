@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from edge.sensors.sensor import SensorConfig
 from edge.sleeping.cycle import SleepConfig
 from topologies.network.topology import Topology
-from topologies.planning.airtime import HEADER_BYTES, observation_bytes
+from topologies.planning.airtime import HEADER_BYTES, peak_bytes
 from topologies.planning.sensing.timers import batch_period_s
 from topologies.planning.timing.pace import PACKET_BYTES, Pace, paces
 from underlay.errors import unknown
@@ -112,7 +112,7 @@ def _default_timeout_s(
     frames of a large one, so a device that only allowed for round trips would give up in every wake-up.
     The same silence follows a packet that a peer forwards over the `onward` hops, and delays its answer.
     """
-    largest_bytes = max(map(observation_bytes, sensors), default=0)
+    largest_bytes = max(map(peak_bytes, sensors), default=0)
     size_bytes = min(HEADER_BYTES + largest_bytes, _PACKET_BYTES_MAX)
     pausing = [spec for spec in media if spec.fragments(size_bytes) > 1]
     pausing += [spec for spec in onward if spec.pacing_ratio < 1]
