@@ -126,9 +126,7 @@ class Subscriber:
 
     def _on_received(self, ctx: Context, message: Received, *, urgent: bool) -> None:
         pending = _Unacknowledged(URGENT_CLIENT if urgent else self._client, message.broker, message.token)
-        if not urgent and any(
-            topic_matches(filter_, message.topic) for filter_ in self._config.urgent_filters
-        ):
+        if not urgent and self._is_urgent_copy(message):
             self._acknowledge_if_durable(ctx, pending)
             return
         full = len(self._pending_acks) >= QOS0_PENDING_MAX or self._pending_bytes >= QOS0_PENDING_BYTES_MAX
@@ -148,6 +146,12 @@ class Subscriber:
             elif self._deliveries or observation.id.device != ctx.device:
                 self._deliver(ctx, observation, pending)
         self._acknowledge_if_durable(ctx, pending)
+
+    def _is_urgent_copy(self, message: Received) -> bool:
+        """Whether the other connection gets this message too. It lacks those queued under other settings."""
+        if message.subscriptions and self._config.identifier not in message.subscriptions:
+            return False
+        return any(topic_matches(filter_, message.topic) for filter_ in self._config.urgent_filters)
 
     def _read(self, ctx: Context, message: Received) -> list[Observation]:
         decode = self._decode_retained if message.retain else self._decode

@@ -6,11 +6,16 @@ import pytest
 
 import birdhouse
 from edge.caching.log import Log
+from edge.events import Delivered
 from edge.gossip.item_store import ItemStore
 from edge.gossip.messages import ItemId, StreamId
+from edge.mqtt.messages import Received
 from edge.observation import Observation, ObservationId
 from edge.queues.device_queue import DeviceQueue, Lane
+from edge.star.config import SubscribeConfig
+from edge.star.subscriber import Subscriber
 from tests.parity.figures import valid
+from tests.scripted import ScriptedContext
 from tests.topologies.laws.generator import merged
 from topologies.metrics.records.trace_data import TraceData
 from underlay.errors import InputError
@@ -125,6 +130,32 @@ def test_an_urgent_alarm_overtakes(architecture, where, keys, tmp_path):
     assert all(latency_s < 1.2 for latency_s, _, _ in alarms_during_the_picture(result))
     assert result.summary.by_kind["alarm"].ratio == 1
     assert not result.verdict.named("broken")
+
+
+@pytest.mark.emulation
+@pytest.mark.patient
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("architecture", "keys"),
+    [("caching", {}), ("gossip", {}), ("star", SLEEPS), ("star", {"star": {"qos": 2}, "tls": True})],
+    ids=str,
+)
+def test_an_urgent_alarm_overtakes_on_mininet(architecture, keys, tmp_path):
+    result = run(site(fabric={"dilation": 1}, **keys), architecture, tmp_path, "mininet")
+    alarms = alarms_during_the_picture(result)
+    print(result.summary.run.validity, alarms)
+    assert all(overtook for _, _, overtook in alarms)
+    assert result.summary.by_kind["alarm"].undelivered == 0
+
+
+@pytest.mark.parametrize(("identifier", "delivered"), [(2, False), (1, True)])
+def test_the_first_connection_ignores_only_copies_queued_under_its_settings(identifier, delivered):
+    ctx = ScriptedContext()
+    subscriber = Subscriber(SubscribeConfig(identifier=2, urgent_filters=("birdhouse/+/alarm",)))
+    payload = Observation(ObservationId("shed", 1), "alarm", 0.0, 0.0, b"1").encode()
+    copy = Received("hub", 1, "birdhouse/shed/alarm", payload, 1, False, False, (identifier,))
+    subscriber.on_message(ctx, copy)
+    assert bool(ctx.events(Delivered)) == delivered
 
 
 def test_both_connections_fail_over_and_count_as_one(tmp_path):

@@ -84,7 +84,8 @@ def identifier_of(experiment: Experiment) -> int:
     """The MQTT subscription identifier. It is 0 in experiments, which never resume with other sources."""
     if not experiment.unending:
         return 0
-    return subscription_identifier(sources_of(experiment.spec, live=True))
+    sources = sources_of(experiment.spec, live=True)
+    return subscription_identifier((*sources, *sorted(experiment.urgent_kinds)))
 
 
 def has_other_publishers(experiment: Experiment) -> bool:
