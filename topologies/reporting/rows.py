@@ -264,7 +264,7 @@ class _Table:
         for summary in self.summaries:
             deadlines = summary.run.deadlines
             if figure.kind or figure.path.startswith("age."):
-                deadlines_s.add(deadlines.of(figure.kind))
+                deadlines_s.add(deadlines.of(figure.kind or ""))
             else:
                 deadlines_s |= {deadlines.shortest_s, deadlines.longest_s}
         return exact_seconds(min(deadlines_s)) if len(deadlines_s) == 1 else "the deadline"

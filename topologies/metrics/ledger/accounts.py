@@ -233,10 +233,9 @@ class Accounts:
 
     def _fate(self, case: Case) -> Outcome:
         if case.arrived_s < inf:
-            fate, finding, place = "late", self.journeys.held_back(case), ""
-        else:
-            fate, finding, place = self._undelivered.outcome(case)
-        if fate in ("late", "under_way"):
+            return "late", self._pictures_ahead.refined(case, self.journeys.held_back(case)), ""
+        fate, finding, place = self._undelivered.outcome(case)
+        if fate == "under_way":
             finding = self._pictures_ahead.refined(case, finding)
         return fate, finding, place
 
