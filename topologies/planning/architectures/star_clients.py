@@ -32,7 +32,7 @@ from edge.sleeping.cycle import SleepConfig
 from edge.star.config import PublishConfig, StarConfig, SubscribeConfig
 from edge.star.topics import FILTER, topic_for
 from topologies.network.nat import Barriers
-from topologies.planning.airtime import observation_bytes
+from topologies.planning.airtime import peak_bytes
 from topologies.planning.experiment import Experiment
 from topologies.planning.gateways import sources_of
 from topologies.planning.sleep_state import keeps_connection, usual_sleep_s
@@ -508,4 +508,4 @@ def _keepalive_s(session: SessionConfig, wanted_s: float) -> int:
 
 
 def _largest_bytes(experiment: Experiment) -> dict[str, int]:
-    return {device: max(map(observation_bytes, sensors)) for device, sensors in experiment.sources.items()}
+    return {device: max(map(peak_bytes, sensors)) for device, sensors in experiment.sources.items()}
