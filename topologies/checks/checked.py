@@ -88,8 +88,6 @@ class Checked(Displayed, msgspec.Struct, frozen=True):
     """The start and the end of its measurement window."""
     deadline_s: float | None = None
     """The time within which an observation is on time."""
-    kind_deadlines_s: dict[str, float] = {}
-    """The deadlines that differ from `deadline_s`, by kind."""
     mininet_duration_s: float | None = None
     """The length on Mininet. It differs only if the spec has no `duration_s`, and is None if it needs one."""
     sensor_data: tuple[str, ...] = ()
@@ -105,6 +103,8 @@ class Checked(Displayed, msgspec.Struct, frozen=True):
     """All links, grouped by equal values. `forward` and `backward` have the rate, delay, loss and queue."""
     own_figures: tuple[str, ...] = ()
     """The names of the programs' figures."""
+    kind_deadlines_s: dict[str, float] = {}
+    """The deadlines that differ from `deadline_s`, by kind."""
 
     def _view(self) -> View:
         number = sum(diagnostic.severity == "warning" for diagnostic in self.diagnostics)

@@ -56,10 +56,10 @@ class GossipOptions(Options, frozen=True):
     """Share of a shared channel's time that a device and the relays around it may fill with readings.
     Higher values cause more collisions. 100 turns the limit off.
     """
-    pictures: Literal["everywhere", "on-demand"] | None = None
+    pictures: Literal["auto", "everywhere", "on-demand"] = "auto"
     """Which devices fetch an observation that is larger than `part_bytes`. With `on-demand`, only those on
     its way to the sink do, unless it is not stored within half of its deadline. With `subscribers = "all"`,
-    every device always does. Default: `on-demand`, unless a viewer away from the sink asks for pictures.
+    every device always does. `auto` is `on-demand`, unless a viewer away from the sink asks for pictures.
     """
 
     def with_base_values(self) -> Self:
