@@ -59,6 +59,8 @@ class MissingItem:
     """Time of the next request."""
     deferred_until_s: float = -inf
     """Nothing is requested before this time (`on_demand`)."""
+    demanded: bool = False
+    """Whether a neighbour has asked for it. It is then never deferred again."""
     count: int = 0
     """Number of chunks, or 0 until an Offer arrives."""
     hops: int = 0
@@ -184,7 +186,10 @@ class FetchScheduler:
     def demand(self, key: ItemId, now: float) -> bool:
         """Make a deferred item due. Returns whether it was deferred."""
         missing = self.missing.get(key)
-        if missing is None or missing.deferred_until_s <= now:
+        if missing is None:
+            return False
+        missing.demanded = True
+        if missing.deferred_until_s <= now:
             return False
         self.defer(key, until_s=now)
         return True

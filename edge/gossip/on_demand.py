@@ -49,10 +49,7 @@ class OnDemand:
         if self._config.copy_after_s is None or needed or key in self._deferred:
             return
         self._deferred.put(key, None)
-        if not self._reminds:
-            self._reminds = True
-            ctx.set_timer(REMIND, self._config.copy_after_s / REMINDERS)
-        self._fetch.defer(key, until_s=ctx.now + self._config.copy_after_s)
+        self._postpone(ctx, key, self._config.copy_after_s)
 
     def reminders(self, ctx: Context) -> list[Offer]:
         """The offers to repeat now: those of the items that have been deferred since the last call."""
@@ -75,7 +72,7 @@ class OnDemand:
     def defer_later_items(self, ctx: Context, kept: ItemId) -> None:
         """Restart the deferral of the items that were offered after `kept`, which a sink has just stored.
 
-        Items that a neighbour is waiting for are not postponed.
+        Items that a neighbour has asked for are not postponed.
         """
         if self._config.copy_after_s is None or kept not in self._deferred:
             return
@@ -83,9 +80,12 @@ class OnDemand:
             if key == kept:
                 break
             missing = self._fetch.missing.get(key)
-            if missing is None:
-                continue
-            neighbour_waits = missing.waiting or key in self._expected
-            if not neighbour_waits:
-                self._fetch.defer(key, until_s=ctx.now + self._config.copy_after_s)
+            if missing and not missing.demanded and key not in self._expected:
+                self._postpone(ctx, key, self._config.copy_after_s)
         del self._deferred[kept]
+
+    def _postpone(self, ctx: Context, key: ItemId, wait_s: float) -> None:
+        self._fetch.defer(key, until_s=ctx.now + wait_s)
+        if not self._reminds:
+            self._reminds = True
+            ctx.set_timer(REMIND, wait_s / REMINDERS)

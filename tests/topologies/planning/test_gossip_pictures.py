@@ -160,6 +160,15 @@ def test_a_carrier_takes_the_pictures_along_while_it_is_in_range():
     assert len(run.on_time) == len(run.made_s)
 
 
+@pytest.mark.parametrize("seed", [1, 2, 3])
+def test_a_burst_keeps_a_slow_link_busy_although_the_sink_gives_up_waiting(seed):
+    """Ten pictures come within 4 s, and each needs 2.4 s at 375 kbit/s with headers and losses."""
+    spec = camera("star", 1, {"profile": "lte-m"}, 100_000, 0.4, seed=seed)
+    run = GossipRun(spec | {"duration_s": 64, "deadline_s": 60, "cooldown_s": 60})
+    assert run.delivered.keys() == run.made_s.keys()
+    assert max(record["t"] for record in run.records("delivered")) < 1.2 * 2.4 * len(run.made_s)
+
+
 def test_a_backlog_is_not_copied_while_the_sink_works_through_it():
     """The camera takes a picture every 2 s and sends one in 4 s, so the last ones are late."""
     radio = {"profile": "ideal", "rate_kbps": 22}
