@@ -27,7 +27,7 @@ from statistics import median
 import msgspec
 
 from bench.programs import require
-from tests.underlay.emulation.ether.ether_rig import Rig, rig
+from tests.underlay.emulation.ether.ether_rig import Rig, bare_plan, rig
 from underlay.emulation.ether.emulator import Ether
 from underlay.emulation.ether.process import PROBE_ETHERTYPE
 from underlay.emulation.verify.probes import ProbePoint, plan_streams, probe
@@ -67,7 +67,7 @@ def timed_frame_by_frame(packets_per_s: int) -> Lateness:
     """Every frame timed, both directions of every link."""
     network = star(LINKS, LinkSpec(delay_ms=DELAY_MS))
     with rig(network) as built, tempfile.TemporaryDirectory() as folder:
-        ether = Ether.fork(network, built.ports, 1, Path(folder) / "trace")
+        ether = Ether.fork(bare_plan(network), built.ports, Path(folder) / "trace")
         try:
             ether.start(time.monotonic())
             streams = [
@@ -97,7 +97,7 @@ def timed_by_sample(packets_per_s: int) -> Lateness:
     spec = LinkSpec(rate_kbps=100_000.0, delay_ms=DELAY_MS, loss_ratio=0.01, burst_frames=2.0)
     network = star(LINKS, spec)
     with rig(network) as built, tempfile.TemporaryDirectory() as folder:
-        ether = Ether.fork(network, built.ports, 1, Path(folder) / "trace")
+        ether = Ether.fork(bare_plan(network), built.ports, Path(folder) / "trace")
         try:
             ether.start(time.monotonic())
             # Real-time, or 50,000 a second cannot be sent evenly; it sleeps between batches, so nobody
@@ -177,7 +177,7 @@ def tcp_mbps() -> float:
     """What iperf3 moves in one direction over one unlimited link."""
     network = star(1, LinkSpec())
     with rig(network) as built, tempfile.TemporaryDirectory() as folder:
-        ether = Ether.fork(network, built.ports, 1, Path(folder) / "trace")
+        ether = Ether.fork(bare_plan(network), built.ports, Path(folder) / "trace")
         try:
             ether.start(time.monotonic())
             with built.namespaces["hub"].enter():

@@ -10,24 +10,21 @@ import os
 import signal
 import sys
 from collections.abc import Callable, Collection, Mapping, Sequence
-from math import inf
 from multiprocessing.connection import Connection, Pipe
 from pathlib import Path
 from typing import Self, TypeVar, TypeVarTuple, cast
 
 import msgspec
 
-from underlay.emulation.ether.hops import FrameClass, Media, Port
+from underlay.emulation.ether.hops import Port
 from underlay.emulation.ether.messages import Answer, Failed, FrameOutcome, Lags, Totals
 from underlay.emulation.ether.process import EtherProcess, become_ether
-from underlay.emulation.ether.tcp_clamp import TcpClamp
 from underlay.errors import RunFailed
 from underlay.faults import AnyFrameFault
 from underlay.hosting.trace_file import trace_file
 from underlay.kernel.processes import fork
 from underlay.links.spec import LinkSpec
-from underlay.network import Nat, Network
-from underlay.tracing.drop_log import FindObservations
+from underlay.plan import Plan
 from underlay.tracing.trace import TraceWriter
 
 _Expected = TypeVar("_Expected", bound=Answer)
@@ -45,26 +42,12 @@ class Ether:
         self._ended = False
 
     @classmethod
-    def fork(
-        cls,
-        network: Network,
-        ports: Sequence[Port],
-        seed: int,
-        trace: Path,
-        *,
-        trace_bytes_max: int | None = None,
-        usage_interval_s: float = 1.0,
-        frame_class: FrameClass | None = None,
-        run_end_s: float = inf,
-    ) -> Self:
+    def fork(cls, plan: Plan, ports: Sequence[Port], trace: Path, trace_bytes_max: int | None = None) -> Self:
         """Start moving frames between `ports`. The child closes every other inherited descriptor.
 
         Args:
             ports: one per link end and channel member. The caller's descriptors stay open.
-            seed: the run's seed. Each direction uses the same random stream as in the simulation.
             trace: the ether's trace file, rotated at `trace_bytes_max` if that is given.
-            frame_class: says which IP packets count as user data.
-            run_end_s: frames that are still queued at this time of the run are not counted.
         """
         parent_end, child_end = Pipe()
         parent = os.getpid()
@@ -76,9 +59,7 @@ class Ether:
                 become_ether(parent, [child_end.fileno(), *(port.fd for port in ports)])
                 live = trace_bytes_max is not None  # only a network that stays up bounds its trace
                 with trace_file(trace, trace_bytes_max) as file:
-                    media = Media(network, ports, seed, run_end_s)
-                    writer = TraceWriter(file)
-                    EtherProcess(media, child_end, writer, usage_interval_s, frame_class, live).run()
+                    EtherProcess(plan, ports, child_end, TraceWriter(file), live).run()
             except OSError as problem:  # the disk is full, or the devices are gone
                 print(f"ether: {problem}", file=sys.stderr, flush=True)
                 sys.exit(1)
@@ -137,22 +118,6 @@ class Ether:
     def capture(self, folder: Path) -> None:
         """Write every frame from now on to `folder`, a file for each link and channel."""
         self._ask(EtherProcess.capture, folder)
-
-    def record_drops(self, find: FindObservations, addresses: Mapping[str, str]) -> None:
-        """Record the dropped observations from `start` on. `addresses` has each device's IPv4 address."""
-        self._ask(EtherProcess.record_drops, find, addresses)
-
-    def filter_nat(self, nats: Sequence[Nat], addresses: Mapping[str, str]) -> None:
-        """Apply these NATs from `start` on. `addresses` has each device's IPv4 address."""
-        self._ask(EtherProcess.filter_nat, nats, addresses)
-
-    def clamp_tcp(self, clamp: TcpClamp) -> None:
-        """Limit TCP's segments and windows. Call it before the first connection opens."""
-        self._ask(EtherProcess.clamp_tcp, clamp)
-
-    def exempt_port(self, port: int) -> None:
-        """See `Plan.unmetered_port`."""
-        self._ask(EtherProcess.exempt_port, port)
 
     def stop(self) -> Totals:
         """Finish the trace and the captures, end the process and return the final counters."""

@@ -19,7 +19,7 @@ from time import process_time
 import msgspec
 
 from underlay.emulation.ether.drops import FrameDrops
-from underlay.emulation.ether.hops import ETHERNET_BYTES, FrameClass, Hop, Media, Outcome, Tap
+from underlay.emulation.ether.hops import ETHERNET_BYTES, Hop, Media, Outcome, Port, Tap
 from underlay.emulation.ether.lag import EtherLag
 from underlay.emulation.ether.loop import EtherLoop
 from underlay.emulation.ether.messages import Answer, Failed, FrameOutcome, Lags, ProbeLog, Totals
@@ -34,8 +34,9 @@ from underlay.kernel.realtime import ETHER_PRIORITY, become_realtime
 from underlay.links.link import CUT
 from underlay.links.spec import LinkSpec
 from underlay.nat import NatFilter
-from underlay.network import Nat
-from underlay.tracing.drop_log import FindObservations
+from underlay.network import addresses
+from underlay.paths.tcp import TcpTuning
+from underlay.plan import Plan
 from underlay.tracing.trace import Event, TraceWriter
 
 PROBE_ETHERTYPE = b"\x88\xb5"
@@ -73,26 +74,24 @@ class EtherProcess:
     """
 
     def __init__(
-        self,
-        media: Media,
-        control: Connection,
-        trace: TraceWriter,
-        usage_interval_s: float,
-        frame_class: FrameClass | None,
-        live: bool = False,
+        self, plan: Plan, ports: Sequence[Port], control: Connection, trace: TraceWriter, live: bool
     ) -> None:
+        self._plan = plan
+        self._addresses = addresses(plan.network)
         self._live = live
-        self._media = media
+        self._media = media = Media(plan.network, ports, plan.seed, plan.duration_s)
         self._control = control
         self._trace = trace
         media.transceivers.write = self._write
-        self._interval_s = usage_interval_s
-        self._loop = EtherLoop(media.taps, media.agenda, media.duplicates, frame_class)
+        self._interval_s = plan.usage_interval_s
+        self._loop = EtherLoop(media.taps, media.agenda, media.duplicates, plan.frame_class)
+        self._loop.unmetered_port = plan.unmetered_port
+        tuning = TcpTuning(plan.network, plan.tcp)
+        if tuning.has_effect:
+            self._loop.tcp_clamp = TcpClamp(tuning, self._addresses)
         self._loop.on_readable(control.fileno(), self._on_command)
         self._capture: FrameCapture | None = None
         self._probes: list[FrameOutcome] | None = None
-        self._drop_arguments: tuple[FindObservations, Mapping[str, str]] | None = None
-        self._nat: FrameFilter | None = None
         self._t0_s: float | None = None
         self._started_cpu_s = self._reported_cpu_s = process_time()
         self._started_s = self._reported_s = monotonic()
@@ -147,18 +146,6 @@ class EtherProcess:
         self._capture = FrameCapture(folder, self._media, buffered=not self._live)
         self._set_observer()
 
-    def record_drops(self, find: FindObservations, addresses: Mapping[str, str]) -> None:
-        self._drop_arguments = find, addresses
-
-    def filter_nat(self, nats: Sequence[Nat], addresses: Mapping[str, str]) -> None:
-        self._nat = FrameFilter(NatFilter(nats, self._write), addresses)
-
-    def clamp_tcp(self, clamp: TcpClamp) -> None:
-        self._loop.tcp_clamp = clamp
-
-    def exempt_port(self, port: int) -> None:
-        self._loop.unmetered_port = port
-
     def stop(self) -> Totals:
         self._loop.stop()
         if self._loop.drops is not None:
@@ -202,20 +189,20 @@ class EtherProcess:
     def _begin(self, t0_s: float) -> None:
         self._loop.origin_s = self._t0_s = t0_s
         self._media.restart()
-        if self._drop_arguments is not None:
-            find, addresses = self._drop_arguments
+        if self._plan.find_observations and not self._live:
             self._loop.drops = FrameDrops(
-                find,
-                addresses,
+                self._plan.find_observations,
+                self._addresses,
                 self._media,
                 self._write,
                 at=lambda t_s, call: self._loop.at(t0_s + t_s, call),
             )
-        if self._nat is not None:
+        if self._plan.network.nats:
+            frames = FrameFilter(NatFilter(self._plan.network.nats, self._write), self._addresses)
             for hop in self._media.hops():
-                if self._nat.nat.on(hop.source, hop.target, hop.medium):
-                    hop.nat = partial(self._passes_nat, self._nat)
-                    hop.leads_out = not self._nat.nat.leads_inwards(hop.source, hop.target, hop.medium)
+                if frames.nat.on(hop.source, hop.target, hop.medium):
+                    hop.nat = partial(self._passes_nat, frames)
+                    hop.leads_out = not frames.nat.leads_inwards(hop.source, hop.target, hop.medium)
         self._loop.lag.clear()
         self._loop.pauses = Pauses()
         self._started_cpu_s = self._reported_cpu_s = process_time()

@@ -8,14 +8,13 @@ from typing import ClassVar, Literal, Protocol, Self
 
 from underlay.emulation.ether.emulator import Ether
 from underlay.emulation.ether.messages import Lags
-from underlay.emulation.ether.tcp_clamp import TcpClamp
 from underlay.emulation.mininet.links import TapLink
 from underlay.emulation.mininet.net import Network
 from underlay.emulation.netem import qdisc
 from underlay.emulation.netem.emulator import Netem, NetemLink, check_supported, missing_waits
 from underlay.emulation.run.doctor import require_netem
 from underlay.emulation.run.layout import Layout
-from underlay.emulation.run.network_builder import addresses, kernel_counters, ports, probe_points
+from underlay.emulation.run.network_builder import kernel_counters, ports, probe_points
 from underlay.emulation.verify import netem_verification, verification
 from underlay.emulation.verify.verification import LinkVerification, RunVerification
 from underlay.errors import InputError
@@ -99,26 +98,7 @@ class EtherEmulator(Ether):
 
     @classmethod
     def attach(cls, plan: Plan, network: Network, reactor: Reactor, layout: Layout) -> Self:
-        ether = cls.fork(
-            plan.network,
-            ports(network),
-            plan.seed,
-            layout.ether_shard,
-            trace_bytes_max=layout.shard_bytes_max,
-            usage_interval_s=plan.usage_interval_s,
-            frame_class=plan.frame_class,
-            run_end_s=plan.duration_s,
-        )
-        if plan.find_observations and layout.shard_bytes_max is None:
-            ether.record_drops(plan.find_observations, addresses(plan.network))
-        if plan.network.nats:
-            ether.filter_nat(plan.network.nats, addresses(plan.network))
-        tuning = TcpTuning(plan.network, plan.tcp)
-        if tuning.has_effect:
-            ether.clamp_tcp(TcpClamp(tuning, addresses(plan.network)))
-        if plan.unmetered_port is not None:
-            ether.exempt_port(plan.unmetered_port)
-        return ether
+        return cls.fork(plan, ports(network), layout.ether_shard, layout.shard_bytes_max)
 
     @property
     def pids(self) -> tuple[int, ...]:

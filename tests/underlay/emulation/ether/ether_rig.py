@@ -5,6 +5,8 @@ from __future__ import annotations
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager
+from math import inf
+from typing import Any
 
 from underlay.emulation.ether.hops import Port
 from underlay.emulation.verify.probes import ProbePoint
@@ -19,6 +21,7 @@ from underlay.kernel.rtnetlink import (
 )
 from underlay.kernel.tap import open_tap
 from underlay.network import Network
+from underlay.plan import Plan
 
 
 class Rig:
@@ -117,3 +120,8 @@ def rig(network: Network) -> Iterator[Rig]:
         yield built
     finally:
         built.close()
+
+
+def bare_plan(network: Network, seed: int = 1, duration_s: float = inf, **options: Any) -> Plan:
+    """A plan without software."""
+    return Plan(seed, duration_s, network, {}, **options)

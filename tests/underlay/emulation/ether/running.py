@@ -7,8 +7,9 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
+from typing import Any
 
-from tests.underlay.emulation.ether.ether_rig import Rig, rig
+from tests.underlay.emulation.ether.ether_rig import Rig, bare_plan, rig
 from tests.waiting import until
 from underlay.emulation.ether.emulator import Ether
 from underlay.links.link import LinkSpec
@@ -72,10 +73,10 @@ class Running:
 
 
 @contextmanager
-def running(network: Network, tmp_path: Path, **options: object) -> Iterator[Running]:
+def running(network: Network, tmp_path: Path, **options: Any) -> Iterator[Running]:
     trace = tmp_path / "ether.jsonl"
     with rig(network) as built:
-        ether = Ether.fork(network, built.ports, SEED, trace, **options)  # type: ignore[arg-type]
+        ether = Ether.fork(bare_plan(network, SEED, **options), built.ports, trace)
         run = Running(built, ether, trace)
         try:
             yield run

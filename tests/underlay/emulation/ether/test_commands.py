@@ -6,6 +6,7 @@ from contextlib import ExitStack, contextmanager
 
 import pytest
 
+from tests.underlay.emulation.ether.ether_rig import bare_plan
 from tests.underlay.emulation.lab import line
 from tests.waiting import PATIENCE_S, until
 from underlay.emulation.ether.emulator import Ether
@@ -32,7 +33,7 @@ def ether_on(network, tmp_path):
             end.settimeout(PATIENCE_S)
             ports.append(Port(device, "a-b", tap.fileno()))
             ends.append(end)
-        ether = Ether.fork(network, ports, 1, tmp_path / "ether.jsonl")
+        ether = Ether.fork(bare_plan(network), ports, tmp_path / "ether.jsonl")
         stack.callback(ether.kill)
         yield ether, *ends
 

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 from scapy.utils import RawPcapNgReader
 
-from tests.underlay.emulation.ether.ether_rig import rig
+from tests.underlay.emulation.ether.ether_rig import bare_plan, rig
 from tests.underlay.emulation.ether.running import SEED, line, radio, running
 from tests.waiting import PATIENCE_S, until
 from underlay.emulation.ether.emulator import Ether
@@ -178,7 +178,7 @@ def test_a_backlog_drains_when_the_rate_is_restored(tmp_path: Path, network_of) 
 @pytest.mark.parametrize("network_of", [line, radio])
 def test_frames_that_are_still_queued_at_the_end_are_not_counted(tmp_path: Path, network_of) -> None:
     """The first frame takes over two hours, so the others start after the run's hour."""
-    with running(network_of(LinkSpec(rate_kbps=1e-5)), tmp_path, run_end_s=3600.0) as run:
+    with running(network_of(LinkSpec(rate_kbps=1e-5)), tmp_path, duration_s=3600.0) as run:
         run.start()
         for _ in range(3):
             run.send("a", "b", b"slow")
@@ -263,7 +263,9 @@ def test_a_dead_ether_is_reported(tmp_path: Path) -> None:
 def test_a_full_disk_is_reported() -> None:
     """An ether that cannot write its records says why, at the latest when it is stopped."""
     with rig(line(WIRE)) as built:
-        ether = Ether.fork(built.network, built.ports, SEED, Path("/dev/full"), usage_interval_s=3600.0)
+        ether = Ether.fork(
+            bare_plan(built.network, SEED, usage_interval_s=3600.0), built.ports, Path("/dev/full")
+        )
         try:
             ether.start(time.monotonic())
             end = built.namespaces["a"].socket()
@@ -283,7 +285,7 @@ def test_the_ether_ends_when_the_runner_is_gone(tmp_path: Path) -> None:
         reader, writer = os.pipe()
         runner = os.fork()
         if runner == 0:
-            ether = Ether.fork(built.network, built.ports, SEED, tmp_path / "ether.jsonl")
+            ether = Ether.fork(bare_plan(built.network, SEED), built.ports, tmp_path / "ether.jsonl")
             os.write(writer, ether.pid.to_bytes(4))
             signal.pause()
         ether_pid = os.pidfd_open(int.from_bytes(os.read(reader, 4)))
