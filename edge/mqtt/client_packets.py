@@ -37,7 +37,7 @@ _CONNECT_PROPERTY_BYTES = {_SESSION_EXPIRY: 4, 0x17: 1, 0x19: 1, 0x21: 2, 0x22: 
 """The sizes of the numbers among a CONNECT's properties. The rest are strings."""
 
 # Flags of a CONNECT.
-_CLEAN = 0x02
+CLEAN = 0x02
 _WILL = 0x04
 _PASSWORD = 0x40
 _USER = 0x80
@@ -118,7 +118,7 @@ class Login:
     def session_expiry_s(self) -> float:
         """How long the broker keeps the session after the connection has ended."""
         if self.version != MQTT_5:
-            return 0.0 if self.flags & _CLEAN else inf
+            return 0.0 if self.flags & CLEAN else inf
         return self._number(_SESSION_EXPIRY) or 0.0
 
     def refuse(self, refusal: Refusal, reason: str) -> bytes:

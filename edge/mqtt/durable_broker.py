@@ -8,7 +8,8 @@ mosquitto alone loses acknowledged messages in five ways, whatever its settings:
   persistent sessions are created before the proxy accepts its first client.
 - It acknowledges a message that does not fit into the sink's queue. See `edge.mqtt.sink_queue`.
 - It counts its own downtime towards the expiry of sessions. See `edge.mqtt.saved_sessions`.
-- It does not save a session that began with Clean Start. See `edge.mqtt.clean_start`.
+- It does not save a session that began with Clean Start, so a crash loses its QoS 2 messages between PUBREC
+  and PUBREL. The proxy discards the old session itself and clears that flag, which the client cannot tell.
 
 Connecting with a sink's identifier would take over or discard its queue, so the proxy refuses that to local
 users other than the network's owner, and to attached boards.
@@ -38,13 +39,24 @@ from pathlib import Path
 import msgspec
 
 from edge.mqtt.broker_log import BrokerLog, log_line
-from edge.mqtt.clean_start import CLEAN_START, MQTT_5_HEADER, client_id_of, new_persistent_session
-from edge.mqtt.client_packets import packet, string, subscribe_properties
+from edge.mqtt.client_packets import (
+    CLEAN,
+    CONNECT,
+    DISCONNECT,
+    PINGREQ,
+    PUBLISH,
+    SUBSCRIBE,
+    UNSUBSCRIBE,
+    Login,
+    packet,
+    string,
+    subscribe_properties,
+)
 from edge.mqtt.frames import packet_size
 from edge.mqtt.ignored_topics import REPORT_TOPIC, IgnoredTopics
 from edge.mqtt.messages import topic_matches
 from edge.mqtt.mosquitto import LOOPBACK, ProxyConfig, SinkSession, find_mosquitto
-from edge.mqtt.packet_scanner import ACKNOWLEDGEMENTS, CONNECT, PUBLISH, PacketScanner, ScannedPacket
+from edge.mqtt.packet_scanner import ACKNOWLEDGEMENTS, PacketScanner, ScannedPacket
 from edge.mqtt.saved_sessions import DATABASE_FILE, restart_expiry, subscribed_filters
 from edge.mqtt.sink_queue import Admissions, SinkQueue
 from underlay.kernel.processes import die_with_parent
@@ -60,7 +72,7 @@ _REPORT_S = 1.0
 _POLL_S = 0.01
 _HOSTS = Path("/etc/hosts")
 _CHUNK_BYTES = 1 << 16
-_SUBSCRIBE, _UNSUBSCRIBE, _PINGREQ, _DISCONNECT = 8, 10, 12, 14
+_MQTT_5_HEADER = b"\0\4MQTT\5"
 _NEVER_EXPIRES = b"\x11\xff\xff\xff\xff"
 _RECEIVE_ONE = b"\x21\0\1"
 """A Receive Maximum of 1. Without it, the broker would send a sink's whole queue to the proxy."""
@@ -88,10 +100,10 @@ class _Client:
             flags = 0
             properties = _NEVER_EXPIRES + _RECEIVE_ONE
         else:
-            flags = CLEAN_START
+            flags = CLEAN
             properties = b""
         # The two zero bytes turn the keep-alive off.
-        header = MQTT_5_HEADER + bytes((flags, 0, 0, len(properties))) + properties
+        header = _MQTT_5_HEADER + bytes((flags, 0, 0, len(properties))) + properties
         try:
             await client._exchange(CONNECT << 4, header + string(client_id.encode()))
         except BaseException:
@@ -104,21 +116,21 @@ class _Client:
         filters = b"".join(string(filter_.encode()) + options for filter_ in session.filters)
         properties = subscribe_properties(session.identifier)
         # MQTT requires the flags to be 2. The body begins with the packet identifier, here always 1.
-        await self._exchange(_SUBSCRIBE << 4 | 2, b"\0\1" + properties + filters)
+        await self._exchange(SUBSCRIBE << 4 | 2, b"\0\1" + properties + filters)
 
     async def unsubscribe(self, filter_: str) -> None:
         # As in `subscribe`. The zero after the packet identifier is the length of the properties.
-        await self._exchange(_UNSUBSCRIBE << 4 | 2, b"\0\1\0" + string(filter_.encode()))
+        await self._exchange(UNSUBSCRIBE << 4 | 2, b"\0\1\0" + string(filter_.encode()))
 
     def publish(self, topic: str, payload: bytes) -> None:
         """Publish with QoS 0."""
         self._writer.write(packet(PUBLISH << 4, string(topic.encode()) + b"\0" + payload))
 
     async def ping(self) -> None:
-        await self._exchange(_PINGREQ << 4, b"")
+        await self._exchange(PINGREQ << 4, b"")
 
     async def disconnect(self) -> None:
-        self._writer.write(bytes((_DISCONNECT << 4, 0)))
+        self._writer.write(bytes((DISCONNECT << 4, 0)))
         while await self._reader.read(_CHUNK_BYTES):
             pass
         self._writer.close()
@@ -146,21 +158,25 @@ async def read_header(reader: asyncio.StreamReader, first_byte: bytes = b"") -> 
 async def _read_connect(reader: asyncio.StreamReader, broker_port: int, reserved: Collection[str]) -> bytes:
     """Read a client's CONNECT, and return the bytes to forward to mosquitto.
 
-    If the client starts a persistent session with Clean Start, the proxy itself discards the old session and
-    clears that flag (`edge.mqtt.clean_start`).
-
     Raises ConnectionAbortedError if the client may be using one of the `reserved` identifiers.
     """
     header, length = await read_header(reader)
     examined = header[0] == CONNECT << 4 and length <= _CONNECT_BYTES_MAX
     body = await reader.readexactly(length) if examined else b""
-    if reserved and client_id_of(body) in (None, *reserved):
+    try:
+        login = Login.parse(body)
+        client_id = login.client_id.decode()
+        persists = login.protocol == _MQTT_5_HEADER and login.session_expiry_s > 0
+    except ValueError as error:
+        if reserved:
+            raise ConnectionAbortedError("the client identifier is unreadable") from error
+        return header + body
+    if client_id in reserved:
         raise ConnectionAbortedError("the client identifier is reserved")
-    session = new_persistent_session(body)
-    if session:
-        discarding = await _Client.connect(broker_port, session.client_id)
+    if persists and login.flags & CLEAN:
+        discarding = await _Client.connect(broker_port, client_id)
         await discarding.disconnect()
-        body = session.body
+        body = login.protocol + bytes((login.flags ^ CLEAN,)) + body[len(login.protocol) + 1 :]
     return header + body
 
 
