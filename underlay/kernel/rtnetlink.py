@@ -150,7 +150,6 @@ def set_link(
     *,
     up: bool | None = None,
     mac: str | None = None,
-    mtu_bytes: int | None = None,
     queue_frames: int | None = None,
     segments_max: int | None = None,
     master: int | None = None,
@@ -179,7 +178,6 @@ def set_link(
     if mac is not None:
         body += _mac(mac)
     numbers = {
-        _IFLA_MTU: mtu_bytes,
         _IFLA_TXQLEN: queue_frames,
         _IFLA_GSO_MAX_SEGS: segments_max,
         _IFLA_MASTER: master,
@@ -494,7 +492,7 @@ _RTM_NEWROUTE, _RTM_DELROUTE = 24, 25
 _RTM_NEWNEIGH, _RTM_NEWRULE = 28, 32
 
 _IFF_UP = 1
-_IFLA_ADDRESS, _IFLA_IFNAME, _IFLA_MTU, _IFLA_MASTER, _IFLA_TXQLEN = 1, 3, 4, 10, 13
+_IFLA_ADDRESS, _IFLA_IFNAME, _IFLA_MASTER, _IFLA_TXQLEN = 1, 3, 10, 13
 _IFLA_LINKINFO, _IFLA_STATS64, _IFLA_AF_SPEC, _IFLA_NET_NS_FD = 18, 23, 26, 28
 _IFLA_GSO_MAX_SEGS = 40
 _IFLA_INFO_KIND, _IFLA_INFO_DATA, _VETH_INFO_PEER, _IFLA_INET_CONF = 1, 2, 1, 1

@@ -21,11 +21,10 @@ PROC = Path("/proc")
 
 _CLONE_NEWUSER = 0x1000_0000
 _NS_GET_USERNS = 0xB701
-_CAP_SYS_ADMIN = 21
 _CAP_HEADER = (ctypes.c_uint32 * 2)(0x2008_0522, 0)  # version 3, this process
 _PR_CAP_AMBIENT, _PR_CAP_AMBIENT_RAISE = 47, 2
 # Positions in the result of `_capabilities`.
-_EFFECTIVE_LOW, _PERMITTED_LOW, _INHERITABLE_LOW = 0, 1, 2
+_PERMITTED_LOW, _INHERITABLE_LOW = 1, 2
 _PERMITTED_HIGH, _INHERITABLE_HIGH = 4, 5
 # Each row has a sysctl, the value that forbids user namespaces, and the explanation.
 _SWITCHES = (
@@ -60,12 +59,6 @@ def join_owner_of(namespace_fd: int) -> None:
             _pass_on_capabilities()
     finally:
         os.close(owner)
-
-
-def may_create_networks() -> bool:
-    """Whether this process has CAP_SYS_ADMIN, as root or inside a user namespace."""
-    effective_bits = _capabilities()[_EFFECTIVE_LOW]
-    return bool(effective_bits & (1 << _CAP_SYS_ADMIN))
 
 
 def refusal(problem: str) -> Unavailable:

@@ -50,17 +50,13 @@ class Interface(upstream.Intf):
         ip: str | None = None,
         ifconfig: str | None = None,
         up: bool = True,
-        mtu_bytes: int | None = None,
-        queue_frames: int | None = None,
         **_params: Any,
     ) -> dict[str, Any]:
-        """Configure the interface. Takes Mininet's parameters, the MTU and the kernel's queue length."""
+        """Configure the interface. Takes Mininet's parameters."""
         self.mac = mac or self.mac
         self._submit(
             rtnetlink.no_ipv6_address(self.index),
-            rtnetlink.set_link(
-                self.index, up=up, mac=self.mac, mtu_bytes=mtu_bytes, queue_frames=queue_frames
-            ),
+            rtnetlink.set_link(self.index, up=up, mac=self.mac),
         )
         results: dict[str, Any] = {}
         self.setParam(results, "setIP", ip=ip)

@@ -6,10 +6,7 @@ global sysctls and has no default controller.
 
 from __future__ import annotations
 
-import atexit
-import os
 import resource
-import weakref
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from typing import Any
@@ -20,9 +17,8 @@ from underlay.emulation.mininet.hosts import Bridge, Host, NamespaceNode
 from underlay.emulation.mininet.iperf import measure
 from underlay.emulation.mininet.links import Interface, TapChannel, TapLink, VethLink
 from underlay.emulation.mininet.unnumbered import restore
-from underlay.errors import RunFailed, Unavailable
+from underlay.errors import RunFailed
 from underlay.kernel.namespace import end_processes
-from underlay.kernel.user_namespace import may_create_networks
 
 
 class Network(upstream.Mininet):
@@ -43,12 +39,7 @@ class Network(upstream.Mininet):
         build: bool = True,
         **options: Any,
     ) -> None:
-        """Takes Mininet's parameters. `link=TapLink` needs an ether to move the frames.
-
-        Raises Unavailable without root or TUN/TAP.
-        """
-        if not may_create_networks():
-            raise Unavailable("building a network needs root", hint="use sudo")
+        """Takes Mininet's parameters. `link=TapLink` needs an ether to move the frames."""
         _raise_descriptor_limit()
         self.channels: list[TapChannel] = []
         self._building = False
@@ -63,8 +54,6 @@ class Network(upstream.Mininet):
                 build=False,
                 **options,
             )
-        self._process = os.getpid()
-        _networks.add(self)
         if topo and build:
             self.build()
 
@@ -223,14 +212,3 @@ def _no_global_settings() -> Iterator[None]:
         yield
     finally:
         upstream.Mininet.inited = before
-
-
-@atexit.register
-def _stop_networks() -> None:
-    """Stop the networks that this process created. Those inherited by a fork are left alone."""
-    for network in list(_networks):
-        if network._process == os.getpid():
-            network.stop()
-
-
-_networks: weakref.WeakSet[Network] = weakref.WeakSet()

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import atexit
 import io
 import os
 import signal
@@ -31,7 +30,7 @@ from underlay.emulation.mininet.upstream import (
     TreeTopo,
     lg,
 )
-from underlay.errors import InputError, Unavailable
+from underlay.errors import InputError
 from underlay.kernel.namespace import Namespace
 from underlay.kernel.rtnetlink import NetlinkError, set_link
 from underlay.links.spec import LinkSpec
@@ -377,26 +376,6 @@ def test_a_refused_request_is_named_and_takes_the_network_down() -> None:
     assert host.namespace.closed
 
 
-def test_a_script_that_forgets_to_stop_leaves_no_process(tmp_path: Path) -> None:
-    script = tmp_path / "script.py"
-    script.write_text(
-        textwrap.dedent(
-            """
-            from underlay.emulation.mininet.net import Network
-            from underlay.emulation.mininet.upstream import SingleSwitchTopo
-            net = Network(topo=SingleSwitchTopo(1))
-            print(net["h1"].popen("sleep 1000").pid, flush=True)
-            raise SystemExit(3)
-            """
-        )
-    )
-    root = Path(__file__).parents[4]
-    environment = {**os.environ, "PYTHONPATH": str(root)}
-    ended = subprocess.run([sys.executable, script], env=environment, capture_output=True, check=False)
-    assert ended.returncode == 3
-    assert not Path(f"/proc/{int(ended.stdout)}").exists()
-
-
 def test_it_works_in_a_pid_and_mount_namespace_too() -> None:
     program = """
         from underlay.emulation.mininet.net import Network
@@ -425,18 +404,6 @@ def test_a_veth_into_the_hosts_namespace_is_removed() -> None:
         assert outside.intf().isUp()
 
 
-def test_the_exit_of_a_forked_child_does_not_stop_the_network() -> None:
-    with Network(topo=SingleSwitchTopo(2)) as net:
-        running = net["h1"].popen("sleep 1000", stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-        child = os.fork()
-        if child == 0:
-            atexit._run_exitfuncs()
-            os._exit(0)
-        assert os.waitpid(child, 0) == (child, 0)
-        assert running.poll() is None
-        assert net.pingAll(timeout="20") == 0
-
-
 def test_mininets_global_settings_are_not_even_attempted(monkeypatch: pytest.MonkeyPatch) -> None:
     # They might be there already, from an earlier Mininet, and then writing them again would change nothing.
     attempts: list[str] = []
@@ -459,9 +426,3 @@ def test_settings_can_be_written_only_in_a_namespace_of_ours() -> None:
     with own.enter():
         assert Path("/proc/sys/net/ipv4/ip_forward").read_text() == "1\n"
     own.close()
-
-
-def test_building_without_root_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("underlay.emulation.mininet.net.may_create_networks", lambda: False)
-    with pytest.raises(Unavailable, match="needs root"):
-        Network()
