@@ -6,9 +6,9 @@ import re
 import socket
 from collections.abc import Sequence
 
-from underlay.emulation.run.forwarding import PortRequest
 from underlay.emulation.run.outward import OutwardPort
 from underlay.errors import InputError, unknown
+from underlay.hosting.local_ports import PortRequest
 from underlay.plan import DevicePlan, Plan
 from underlay.program_service import PORT_MAX, Transport
 

@@ -23,11 +23,7 @@ from typing import Protocol
 
 import msgspec
 
-from underlay.hosting.local_ports import LOCALHOST as LOCALHOST  # noqa: PLC0414
-from underlay.hosting.local_ports import Address as Address  # noqa: PLC0414
-from underlay.hosting.local_ports import PortRequest as PortRequest  # noqa: PLC0414
-from underlay.hosting.local_ports import bind_sockets
-from underlay.hosting.local_ports import listening_socket as listening_socket  # noqa: PLC0414
+from underlay.hosting.local_ports import LOCALHOST, Address, PortRequest, bind_sockets
 from underlay.kernel.processes import CLONE_NEWNET, close_all_but, default_signals, join, set_name
 from underlay.kernel.sock_diag import LocalUsers
 from underlay.kernel.users import GUEST_IP, is_owner
