@@ -74,8 +74,9 @@ def memory() -> None:
 
 
 def _grown_mb(path: Path, text: str, budget_mb: int, folder: Path) -> float:
+    from gateway.mapreduce.compute.requests import MapRequest, ReduceRequest
     from gateway.mapreduce.compute.scratch import DiskScratch
-    from gateway.mapreduce.compute.tasks import MapRequest, ReduceRequest, map_task, reduce_task
+    from gateway.mapreduce.compute.tasks import map_task, reduce_task
     from gateway.mapreduce.inputs.splits import split_files
 
     source = JobSource("memory", "memory.py", text)

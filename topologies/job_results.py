@@ -12,7 +12,7 @@ from typing import Any
 
 import msgspec
 
-from gateway.mapreduce.compute.tasks import BadRecord
+from gateway.mapreduce.compute.requests import BadRecord
 from gateway.mapreduce.data.records import Record
 from gateway.mapreduce.data.sorted_runs import frame, merged, pairs_of
 from gateway.mapreduce.facts import Facts

@@ -15,8 +15,9 @@ from gateway.devices.registry import Registry
 from gateway.ingest.http.endpoints.health import reading_metrics
 from gateway.ingest.http.views.state import device_document
 from gateway.mapreduce import JobSource
+from gateway.mapreduce.compute.requests import MapRequest, ReduceRequest
 from gateway.mapreduce.compute.scratch import MemoryScratch
-from gateway.mapreduce.compute.tasks import MapRequest, ReduceRequest, map_task, reduce_task
+from gateway.mapreduce.compute.tasks import map_task, reduce_task
 from gateway.mapreduce.inputs.split_file import framed
 from gateway.mapreduce.output.results import Result
 from gateway.observations.formats.decoder import Decoder

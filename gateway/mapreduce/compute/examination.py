@@ -8,8 +8,9 @@ from pathlib import Path
 
 from gateway.mapreduce.compute.findings import Findings, InputProfile
 from gateway.mapreduce.compute.isolation import tune_memory
+from gateway.mapreduce.compute.requests import MapRequest
 from gateway.mapreduce.compute.scratch import DiskScratch
-from gateway.mapreduce.compute.tasks import MapRequest, fingerprint_task
+from gateway.mapreduce.compute.tasks import fingerprint_task
 from gateway.mapreduce.inputs.splits import BadFile, FileSplit
 from gateway.mapreduce.model.job import JobSource
 from underlay.kernel.system import cores

@@ -33,15 +33,7 @@ from gateway.mapreduce.compute.map_attempt import MapAttempt
 from gateway.mapreduce.compute.map_input import input_obstacle
 from gateway.mapreduce.compute.map_output import merged_runs
 from gateway.mapreduce.compute.profiling import profiling
-from gateway.mapreduce.compute.requests import (
-    BUDGET_BYTES,
-    SAMPLES_MAX,
-    BadRecord,
-    Mapped,
-    MapRequest,
-    Reduced,
-    ReduceRequest,
-)
+from gateway.mapreduce.compute.requests import Mapped, MapRequest, Reduced, ReduceRequest
 from gateway.mapreduce.compute.restart import RestartWithJob
 from gateway.mapreduce.compute.scratch import Scratch, progress_buffer
 from gateway.mapreduce.data.counters import Counters
@@ -57,21 +49,6 @@ from gateway.mapreduce.model.job import Job, JobSource
 from gateway.mapreduce.model.operators import BadValue, UserCodeError
 from gateway.tables.database import connect
 from underlay.kernel.system import limit_memory
-
-__all__ = [
-    "BUDGET_BYTES",
-    "SAMPLES_MAX",
-    "BadRecord",
-    "MapRequest",
-    "Mapped",
-    "ReduceRequest",
-    "Reduced",
-    "fingerprint_task",
-    "map_task",
-    "map_with_retries",
-    "merged_runs",
-    "reduce_task",
-]
 
 _TASK_ERRORS = (JobFailed, UserCodeError, BadValue, Unsuitable)
 """The errors that a task returns. The last two come from an aggregate's state, not from a single record."""

@@ -17,17 +17,16 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from functools import partial
 
-from gateway.mapreduce.compute.scratch import NO_RECORD, Scratch, read_progress
-from gateway.mapreduce.compute.tasks import (
+from gateway.mapreduce.compute.requests import (
     SAMPLES_MAX,
     BadRecord,
     Mapped,
     MapRequest,
     Reduced,
     ReduceRequest,
-    map_task,
-    reduce_task,
 )
+from gateway.mapreduce.compute.scratch import NO_RECORD, Scratch, read_progress
+from gateway.mapreduce.compute.tasks import map_task, reduce_task
 from gateway.mapreduce.engine.map_review import amended_request, experiment_facts
 from gateway.mapreduce.engine.messages import (
     DoMap,

@@ -13,7 +13,7 @@ from typing import Any
 import msgspec
 
 from gateway.mapreduce.compute.bad_records import MapTally, refusal_of
-from gateway.mapreduce.compute.tasks import SAMPLES_MAX, BadRecord
+from gateway.mapreduce.compute.requests import SAMPLES_MAX, BadRecord
 from gateway.mapreduce.data.counters import sum_counters
 from gateway.mapreduce.engine.map_review import MapReview
 from gateway.mapreduce.engine.messages import (

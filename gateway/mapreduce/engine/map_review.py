@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from msgspec.structs import asdict, replace
 
 from edge.sensors.datasets import SENSOR_UNITS
-from gateway.mapreduce.compute.tasks import MapRequest
+from gateway.mapreduce.compute.requests import MapRequest
 from gateway.mapreduce.engine.messages import DoConvertingMap, DoMap
 from gateway.mapreduce.facts import Facts, must_repeat, unit_targets
 from gateway.mapreduce.inputs.units import Targets

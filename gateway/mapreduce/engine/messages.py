@@ -18,7 +18,7 @@ from typing import Any, Literal
 
 import msgspec
 
-from gateway.mapreduce.compute.tasks import BadRecord
+from gateway.mapreduce.compute.requests import BadRecord
 from gateway.mapreduce.facts import Facts
 from gateway.mapreduce.inputs.key_ranges import KeyRanges
 from gateway.mapreduce.inputs.splits import Split

@@ -17,9 +17,9 @@ from typing import ClassVar
 
 import msgspec
 
+from gateway.mapreduce.compute.requests import BUDGET_BYTES, Mapped, Reduced
 from gateway.mapreduce.compute.scratch import NAME as SCRATCH
 from gateway.mapreduce.compute.scratch import AskScratch, Scratch, ScratchIs
-from gateway.mapreduce.compute.tasks import BUDGET_BYTES, Mapped, Reduced
 from gateway.mapreduce.engine.attempts import LANES, MapAttempt, ReduceAttempt, Report, Resources
 from gateway.mapreduce.engine.messages import (
     PIECE_BYTES,

@@ -25,8 +25,9 @@ from gateway.mapreduce.compute.findings import (
     SplitProfile,
     series_hashes,
 )
+from gateway.mapreduce.compute.requests import MapRequest
 from gateway.mapreduce.compute.scratch import DiskScratch
-from gateway.mapreduce.compute.tasks import MapRequest, fingerprint_task
+from gateway.mapreduce.compute.tasks import fingerprint_task
 from gateway.mapreduce.duplicates.passes import Extent, Task
 from gateway.mapreduce.executors.dask_workspace import DaskWorkspace
 from gateway.mapreduce.inputs.splits import BadFile, FileSplit

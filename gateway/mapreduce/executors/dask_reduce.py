@@ -18,8 +18,9 @@ from zlib import crc32
 import numpy as np
 
 from gateway.mapreduce.columnar.states import has_columnar_states, key_ranges
+from gateway.mapreduce.compute.requests import Mapped, Reduced, ReduceRequest
 from gateway.mapreduce.compute.scratch import DiskScratch
-from gateway.mapreduce.compute.tasks import Mapped, Reduced, ReduceRequest, reduce_task
+from gateway.mapreduce.compute.tasks import reduce_task
 from gateway.mapreduce.data import keys
 from gateway.mapreduce.data.errors import JobFailed
 from gateway.mapreduce.data.sorted_runs import Pair, frame, pairs_of

@@ -26,8 +26,8 @@ from gateway.mapreduce.compute.bad_records import ERROR_BY_CAUSE, MapTally, refu
 from gateway.mapreduce.compute.files import place_of, records_of_file
 from gateway.mapreduce.compute.input_size import COLUMNAR_BYTES_MIN
 from gateway.mapreduce.compute.isolation import tune_memory
+from gateway.mapreduce.compute.requests import Mapped, MapRequest, Reduced, ReduceRequest
 from gateway.mapreduce.compute.scratch import Scratch, read_progress
-from gateway.mapreduce.compute.tasks import Mapped, MapRequest, Reduced, ReduceRequest
 from gateway.mapreduce.data.errors import JobFailed
 from gateway.mapreduce.facts import Facts, must_repeat, unit_targets
 from gateway.mapreduce.inputs.splits import BadFile, FileSplit

@@ -11,15 +11,9 @@ import msgspec
 
 from gateway.mapreduce.columnar.grouping import is_vectorizable
 from gateway.mapreduce.compute.examination import findings_in
+from gateway.mapreduce.compute.requests import BUDGET_BYTES, Mapped, MapRequest, ReduceRequest
 from gateway.mapreduce.compute.scratch import DiskScratch
-from gateway.mapreduce.compute.tasks import (
-    BUDGET_BYTES,
-    Mapped,
-    MapRequest,
-    ReduceRequest,
-    map_with_retries,
-    reduce_task,
-)
+from gateway.mapreduce.compute.tasks import map_with_retries, reduce_task
 from gateway.mapreduce.executors.limited import run_limited, run_maps
 from gateway.mapreduce.inputs.splits import SPLIT_BYTES, InputPlan, Inputs
 from gateway.mapreduce.inputs.units import Targets

@@ -19,12 +19,9 @@ from typing import Any, TypeVar
 
 import msgspec
 
+from gateway.mapreduce.compute.requests import Mapped, MapRequest
 from gateway.mapreduce.compute.scratch import DiskScratch
-from gateway.mapreduce.compute.tasks import (
-    Mapped,
-    MapRequest,
-    map_with_retries,
-)
+from gateway.mapreduce.compute.tasks import map_with_retries
 from gateway.mapreduce.data.errors import JobFailed
 from gateway.mapreduce.duplicates.identity import Compared
 from gateway.mapreduce.duplicates.passes import Task, tasks_within

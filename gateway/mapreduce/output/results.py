@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from gateway.mapreduce.compute.findings import Findings
-from gateway.mapreduce.compute.tasks import BadRecord, Mapped, Reduced
+from gateway.mapreduce.compute.requests import BadRecord, Mapped, Reduced
 from gateway.mapreduce.data import keys
 from gateway.mapreduce.data.counters import sum_counters
 from gateway.mapreduce.data.sorted_runs import Pair

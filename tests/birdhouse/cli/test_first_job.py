@@ -6,8 +6,9 @@ import sys
 import pytest
 
 from gateway.api_client import ApiClient, ApiError
+from gateway.mapreduce.compute.requests import MapRequest
 from gateway.mapreduce.compute.scratch import DiskScratch
-from gateway.mapreduce.compute.tasks import MapRequest, map_with_retries
+from gateway.mapreduce.compute.tasks import map_with_retries
 from gateway.mapreduce.inputs.splits import split_files
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.loading.job_loading import load

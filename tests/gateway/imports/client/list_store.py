@@ -11,9 +11,10 @@ from edge.observation import Observation
 from gateway.imports.client.checking import InputFiles
 from gateway.ingest.http.endpoints.reads import _csv, _ndjson
 from gateway.mapreduce.api.job_runs import Outcome
+from gateway.mapreduce.compute.requests import MapRequest, ReduceRequest
 from gateway.mapreduce.compute.scratch import DiskScratch
 from gateway.mapreduce.compute.stored_series import StoredSeries
-from gateway.mapreduce.compute.tasks import MapRequest, ReduceRequest, map_with_retries, reduce_task
+from gateway.mapreduce.compute.tasks import map_with_retries, reduce_task
 from gateway.mapreduce.data.sorted_runs import write_run
 from gateway.mapreduce.facts import Facts, must_repeat, unit_targets
 from gateway.mapreduce.inputs.splits import BadFile

@@ -10,6 +10,7 @@ import pytest
 from bench.mapreduce_commands import CASES, write_file
 from gateway.mapreduce import JobSource
 from gateway.mapreduce.compute import input_size, map_attempt, tasks
+from gateway.mapreduce.compute.requests import MapRequest
 from gateway.mapreduce.compute.scratch import DiskScratch
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.jobs import ready_made
@@ -39,7 +40,7 @@ def test_no_clean_row_falls_back_to_python(case, parameters, batch_rows, tmp_pat
     for name in ("aggregated", "states_of"):
         monkeypatch.setattr(map_attempt, name, Mock(wraps=getattr(map_attempt, name)))
 
-    order = tasks.MapRequest(source, split, "m", fingerprints=True)
+    order = MapRequest(source, split, "m", fingerprints=True)
     assert tasks.map_with_retries(order, DiskScratch(tmp_path / "scratch", isolated=False)).records == ROWS
 
     in_batches = sum(len(call.args[0]) for call in map_attempt.aggregated.call_args_list)

@@ -15,6 +15,7 @@ from gateway.mapreduce.columnar import cells
 from gateway.mapreduce.columnar.scan import BatchSpec, scan
 from gateway.mapreduce.compute import input_size, left_out, map_attempt, tasks
 from gateway.mapreduce.compute.files import records_of_file
+from gateway.mapreduce.compute.requests import MapRequest, ReduceRequest
 from gateway.mapreduce.compute.scratch import DiskScratch
 from gateway.mapreduce.inputs.splits import BadFile, FileGroup, FileSplit, Selection
 from gateway.tables.database import connect
@@ -136,13 +137,12 @@ def outcome(query, splits, folder):
     text = f"{imports}job = dataclasses.replace({query}, reduces=1), bad_records_max=1000)"
     source, scratch = JobSource("j", "j.py", text), DiskScratch(folder, isolated=False)
     maps = [
-        tasks.map_with_retries(tasks.MapRequest(source, split, f"m{n}"), scratch)
-        for n, split in enumerate(splits)
+        tasks.map_with_retries(MapRequest(source, split, f"m{n}"), scratch) for n, split in enumerate(splits)
     ]
     assert [task.failure for task in maps if task.failure] == []
     watermark_s = max(task.watermark_s for task in maps)
     runs = tuple(f"m{n}.0" for n in range(len(maps)))
-    reduced = tasks.reduce_task(tasks.ReduceRequest(source, runs, "r", watermark_s), scratch)
+    reduced = tasks.reduce_task(ReduceRequest(source, runs, "r", watermark_s), scratch)
     assert not reduced.failure
     bad = [bad.error for task in maps for bad in task.bad]
     bad.sort(key=lambda error: error.endswith(NO_TIME))  # each task lists these last

@@ -13,6 +13,7 @@ from gateway.mapreduce.columnar import grouping, states
 from gateway.mapreduce.columnar.batch import Batch, Texts, Values
 from gateway.mapreduce.columnar.scan import scan
 from gateway.mapreduce.compute import input_size, map_attempt, map_input, map_output, tasks
+from gateway.mapreduce.compute.requests import MapRequest, ReduceRequest
 from gateway.mapreduce.compute.scratch import DiskScratch, MemoryScratch
 from gateway.mapreduce.data import keys
 from gateway.mapreduce.executors.local import run_local
@@ -82,7 +83,7 @@ def random_lines(rng, number):
 
 
 def mapped(job, split, name, scratch, **options):
-    done = tasks.map_with_retries(tasks.MapRequest(job, split, name, **options), scratch)
+    done = tasks.map_with_retries(MapRequest(job, split, name, **options), scratch)
     assert not done.failure
     return done
 
@@ -91,7 +92,7 @@ def reduced(job, maps, scratch):
     watermark_s, parts = max(task.watermark_s for task in maps), []
     for part in range(load(job).reduces):
         inputs = tuple(f"{task.key}.{part}" for task in maps)
-        assert not tasks.reduce_task(tasks.ReduceRequest(job, inputs, "r", watermark_s), scratch).failure
+        assert not tasks.reduce_task(ReduceRequest(job, inputs, "r", watermark_s), scratch).failure
         parts.append(scratch.piece("r", 0, 1 << 24)[0])
     return parts, watermark_s, sum(task.records for task in maps), sum(task.bad_count for task in maps)
 

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from gateway.mapreduce import JobSource
 from gateway.mapreduce.columnar import summary
 from gateway.mapreduce.compute import examination, findings, input_size, map_attempt, tasks
+from gateway.mapreduce.compute.requests import MapRequest, ReduceRequest
 from gateway.mapreduce.compute.scratch import DiskScratch
 from gateway.mapreduce.inputs.splits import FileGroup, FileSplit
 from gateway.tables.database import connect
@@ -72,13 +73,13 @@ job = replace(job, bad_records_max=1000)
 """
     source, scratch = JobSource("j", "j.py", text), DiskScratch(folder, isolated=False)
     orders = [
-        tasks.MapRequest(source, split, f"m{n}", budget_bytes=budget_bytes, fingerprints=True)
+        MapRequest(source, split, f"m{n}", budget_bytes=budget_bytes, fingerprints=True)
         for n, split in enumerate(splits)
     ]
     maps = [tasks.map_with_retries(order, scratch) for order in orders]
     assert [task.failure for task in maps if task.failure] == []
     runs = tuple(f"m{n}.0" for n in range(len(maps)))
-    assert not tasks.reduce_task(tasks.ReduceRequest(source, runs, "r", inf), scratch).failure
+    assert not tasks.reduce_task(ReduceRequest(source, runs, "r", inf), scratch).failure
     reports = [
         (task.records, task.watermark_s, task.bad_count, [bad.error for bad in task.bad]) for task in maps
     ]

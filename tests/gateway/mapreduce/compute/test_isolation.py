@@ -14,8 +14,9 @@ import pytest
 
 from gateway.mapreduce import JobSource
 from gateway.mapreduce.compute.isolation import job_user
+from gateway.mapreduce.compute.requests import MapRequest, ReduceRequest
 from gateway.mapreduce.compute.scratch import DiskScratch
-from gateway.mapreduce.compute.tasks import MapRequest, ReduceRequest, map_task, reduce_task
+from gateway.mapreduce.compute.tasks import map_task, reduce_task
 from gateway.mapreduce.data import keys
 from gateway.mapreduce.data.sorted_runs import pairs_of
 from gateway.mapreduce.engine.messages import Submit

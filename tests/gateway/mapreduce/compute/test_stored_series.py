@@ -5,8 +5,9 @@ import json
 import pytest
 
 from gateway.mapreduce import JobSource
+from gateway.mapreduce.compute.requests import MapRequest
 from gateway.mapreduce.compute.scratch import MemoryScratch
-from gateway.mapreduce.compute.tasks import MapRequest, map_task
+from gateway.mapreduce.compute.tasks import map_task
 from gateway.observations.formats.decoder import Decoder
 from tests.gateway.observations.formats.decoding import NOON, NOW, SOURCES
 

@@ -6,8 +6,8 @@ from unittest.mock import Mock
 
 import pytest
 
+from gateway.mapreduce.compute.requests import Reduced
 from gateway.mapreduce.compute.scratch import MemoryScratch
-from gateway.mapreduce.compute.tasks import Reduced
 from gateway.mapreduce.engine.attempts import CHUNK_BYTES, LANES, MapAttempt, ReduceAttempt, Resources
 from gateway.mapreduce.engine.messages import (
     Attempt,

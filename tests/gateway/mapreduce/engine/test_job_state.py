@@ -5,7 +5,7 @@ from unittest.mock import Mock
 import pytest
 from msgspec.structs import replace
 
-from gateway.mapreduce.compute.tasks import BadRecord
+from gateway.mapreduce.compute.requests import BadRecord
 from gateway.mapreduce.engine.job_state import FAILURES_MAX, JobLog, JobRun
 from gateway.mapreduce.engine.messages import Attempt, Failed, MapDone, ReduceDone
 from gateway.mapreduce.facts import Facts

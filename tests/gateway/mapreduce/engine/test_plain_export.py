@@ -6,8 +6,9 @@ from msgspec.structs import replace
 
 from edge.observation import Observation, ObservationId
 from gateway.imports.client.checking import InputFiles
+from gateway.mapreduce.compute.requests import MapRequest, ReduceRequest
 from gateway.mapreduce.compute.scratch import MemoryScratch
-from gateway.mapreduce.compute.tasks import MapRequest, ReduceRequest, map_task, reduce_task
+from gateway.mapreduce.compute.tasks import map_task, reduce_task
 from gateway.mapreduce.inputs.split_file import framed
 from gateway.mapreduce.inputs.splits import Selection
 from gateway.mapreduce.loading.job_loading import load

@@ -14,8 +14,9 @@ from gateway.mapreduce import JobSource
 from gateway.mapreduce.columnar.readings import BatchSpec
 from gateway.mapreduce.columnar.stored import scan_stored
 from gateway.mapreduce.compute import input_size, map_attempt
+from gateway.mapreduce.compute.requests import MapRequest, ReduceRequest
 from gateway.mapreduce.compute.scratch import DiskScratch
-from gateway.mapreduce.compute.tasks import MapRequest, ReduceRequest, map_with_retries, reduce_task
+from gateway.mapreduce.compute.tasks import map_with_retries, reduce_task
 from gateway.mapreduce.inputs.split_file import framed, page_value
 from gateway.mapreduce.inputs.stored.stored_view import StoredView
 from gateway.mapreduce.jobs import ready_made
