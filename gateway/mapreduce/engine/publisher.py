@@ -63,9 +63,10 @@ class Publisher:
         end: Callable[[Context, JobRun, str], None],
     ) -> None:
         self._jobs = jobs
+        self._workers = workers
+        self._client = client
         self._results = ResultStore(client)
         self._kept = KeptResults(jobs, self._discard)
-        self._queries = _QueryHandler(jobs, workers, self._results, self._kept, client)
         self._leftovers = None if client is None else LeftoverSweeper(client, jobs)
         self._replicas = ReplicaWatch(end)
 
@@ -80,10 +81,16 @@ class Publisher:
     def on_message(self, ctx: Context, sender: Address, message: Message) -> bool:
         """Return whether the message was for the publisher."""
         match message:
-            case AskJobs() | AskOne() | AskPlan() | AskRows():
-                if isinstance(message, AskRows):
-                    self._renew_lease(ctx, message.job)
-                self._queries.on_query(ctx, sender, message)
+            case AskJobs(number):
+                states = tuple(job.state(ctx.now) for job in reversed(self._jobs))
+                ctx.send(sender, JobsTold(number, states, self._workers.activities()))
+            case AskOne(number, job_id):
+                self.send_status(ctx, sender, number, job_id)
+            case AskPlan():
+                self._on_ask_plan(ctx, sender, message)
+            case AskRows():
+                self._renew_lease(ctx, message.job)
+                self._on_ask_rows(ctx, sender, message)
             case JobsTold() | NotThere() if self._leftovers:
                 self._leftovers.on_jobs(ctx, message)
             case Status():
@@ -141,7 +148,12 @@ class Publisher:
         self._sweep_after(ctx, self._jobs.get(job_id))
 
     def send_status(self, ctx: Context, sender: Address, number: int, job_id: str) -> None:
-        self._queries.send_status(ctx, sender, number, job_id)
+        """Send the status of a job and its tasks."""
+        job = self._jobs.get(job_id)
+        if job is None:
+            ctx.send(sender, JobTold(number, None, f"there is no job {job_id!r}", unknown=True))
+        else:
+            ctx.send(sender, JobTold(number, job.state(ctx.now, tasks=True)))
 
     def release(self, ctx: Context, job_id: str, then: Callable[[Context], None] = lambda _: None) -> None:
         """The client is finished with a job. Delete its result if that is the copy for an SQL query."""
@@ -178,44 +190,6 @@ class Publisher:
         # An experiment's job is exempt, because replaying a stored run needs the same messages.
         if self._leftovers and job is not None and not job.log.trace:
             self._leftovers.request(ctx)
-
-
-class _QueryHandler:
-    """Answers queries from the coordinator's state. `client` is None without a storage tier."""
-
-    def __init__(
-        self,
-        jobs: JobStore,
-        workers: WorkerRegistry,
-        results: ResultStore,
-        kept: KeptResults,
-        client: Client[Context] | None,
-    ) -> None:
-        self._jobs = jobs
-        self._workers = workers
-        self._results = results
-        self._kept = kept
-        self._client = client
-
-    def on_query(self, ctx: Context, sender: Address, ask: AskJobs | AskOne | AskPlan | AskRows) -> None:
-        match ask:
-            case AskJobs(number):
-                states = tuple(job.state(ctx.now) for job in reversed(self._jobs))
-                ctx.send(sender, JobsTold(number, states, self._workers.activities()))
-            case AskOne(number, job):
-                self.send_status(ctx, sender, number, job)
-            case AskPlan():
-                self._on_ask_plan(ctx, sender, ask)
-            case AskRows():
-                self._on_ask_rows(ctx, sender, ask)
-
-    def send_status(self, ctx: Context, sender: Address, number: int, id_: str) -> None:
-        """Send the status of a job and its tasks."""
-        job = self._jobs.get(id_)
-        if job is None:
-            ctx.send(sender, JobTold(number, None, f"there is no job {id_!r}", unknown=True))
-        else:
-            ctx.send(sender, JobTold(number, job.state(ctx.now, tasks=True)))
 
     def _on_ask_rows(self, ctx: Context, sender: Address, ask: AskRows) -> None:
         job = self._jobs.get(ask.job)
