@@ -20,7 +20,6 @@ import msgspec
 
 from gateway.mapreduce.compute.scratch import NAME as SCRATCH
 from gateway.mapreduce.compute.scratch import AskScratch, ScratchIs
-from gateway.mapreduce.engine.file_planning import FilePlanner
 from gateway.mapreduce.engine.job_log import JobStore
 from gateway.mapreduce.engine.job_state import JobRun
 from gateway.mapreduce.engine.messages import (
@@ -117,7 +116,8 @@ class Coordinator(Node):
         self._publisher = Publisher(self._jobs, self._workers, self._client, self._finish)
         self._incarnation = 0
         self._loading: dict[int, tuple[Address, Submit]] = {}
-        self._files = FilePlanner(config.split_bytes, self._on_files_planned)
+        self._dividing: dict[int, JobRun] = {}
+        """Accepted jobs whose files another process is dividing into splits."""
         self._plans: dict[str, int] = {}
         """Planning attempts by job."""
         self._ticking = False
@@ -221,7 +221,7 @@ class Coordinator(Node):
 
     def _on_loaded(self, ctx: Context, loaded: Loaded) -> None:
         if loaded.number not in self._loading:
-            self._files.on_loaded(ctx, loaded)
+            self._on_files_planned(ctx, loaded)
             return
         sender, submit = self._loading.pop(loaded.number)
         # A scheduled job has no sender. Its problem is recorded as a failed job below.
@@ -259,7 +259,7 @@ class Coordinator(Node):
             if self._scratch is None:  # just after a restart
                 ctx.set_timer(("plan", job.id), _REPLAN_S)
             else:
-                self._files.plan(ctx, job, self._scratch)
+                self._plan_files(ctx, job, self._scratch)
             return
         assert self._client is not None  # checked at submission
         self._plans[job.id] = self._plans.get(job.id, 0) + 1
@@ -280,7 +280,19 @@ class Coordinator(Node):
 
         plan_ranges(ctx, self._client, len(self._workers), on_planned, job.log.slots, job.log.ranges)
 
-    def _on_files_planned(self, ctx: Context, job: JobRun, loaded: Loaded) -> None:
+    def _plan_files(self, ctx: Context, job: JobRun, scratch: ScratchIs) -> None:
+        key = ctx.rng.getrandbits(48) + 1
+        self._dividing[key] = job
+        submit = Submit(number=0, source=job.source, paths=job.log.paths)
+        inspect = partial(
+            inspect_job, key, submit, self._config.split_bytes, scratch.user, has_store=False, is_urgent=False
+        )
+        ctx.run(str(key), Work(inspect, (), INSPECTION_COST_S, Loaded))
+
+    def _on_files_planned(self, ctx: Context, loaded: Loaded) -> None:
+        job = self._dividing.pop(loaded.number, None)
+        if job is None or job.log.state != "planning":
+            return
         if loaded.problem:
             self._end(ctx, job, "failed", loaded.problem)
             return
