@@ -6,7 +6,7 @@ docs/algorithms/mapreduce.md explains the algorithm.
 - Which gateway has a job? `rpc` finds it, and `replies` combines the coordinators' answers.
 - How is a job accepted, and how does it survive a crash? `submission`; `job_log`.
 - How is the store divided into splits? `planning` and `range_planning`. Files? `submission`.
-- Must a finished map task run again? `map_review`.
+- Must a finished map task run again? `job_state`, by the rule in `gateway.mapreduce.facts`.
 - Which task runs next, and where? `schedule`, from `job_state` and `workers`.
 - What does a worker do? `attempts`. Its input comes from `split_reader` and `series_scan`, or `shuffle`.
 - What does a map task need besides its records? `split_metadata`.

@@ -17,6 +17,9 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from functools import partial
 
+from msgspec.structs import replace
+
+from edge.sensors.datasets import SENSOR_UNITS
 from gateway.mapreduce.compute.requests import (
     SAMPLES_MAX,
     BadRecord,
@@ -27,8 +30,8 @@ from gateway.mapreduce.compute.requests import (
 )
 from gateway.mapreduce.compute.scratch import NO_RECORD, Scratch, read_progress
 from gateway.mapreduce.compute.tasks import map_task, reduce_task
-from gateway.mapreduce.engine.map_review import amended_request, experiment_facts
 from gateway.mapreduce.engine.messages import (
+    DoConvertingMap,
     DoMap,
     DoReduce,
     Failed,
@@ -45,6 +48,7 @@ from gateway.mapreduce.engine.room import RoomGate, crowds_disk, too_full
 from gateway.mapreduce.engine.shuffle import Fetcher
 from gateway.mapreduce.engine.split_metadata import SplitMetadata
 from gateway.mapreduce.engine.split_reader import SplitReader
+from gateway.mapreduce.facts import Facts
 from gateway.mapreduce.inputs.splits import FileSplit, StoreSplit
 from gateway.mapreduce.model.job import JobSource
 from gateway.storage.reader import problem_of
@@ -143,7 +147,7 @@ class MapAttempt:
             self._resources.ended(ctx, Failed(self.id, reason, fatal=mapped.fatal, bad=bad))
             return
         reader, split = self._reader, self._order.split
-        facts = experiment_facts(mapped.facts) if self._is_experiment else mapped.facts
+        facts = _experiment_facts(mapped.facts) if self._is_experiment else mapped.facts
         done = MapDone(
             attempt=self.id,
             sizes=mapped.sizes,
@@ -183,8 +187,8 @@ class MapAttempt:
             skip=frozenset(order.skip),
             budget_bytes=resources.budget_bytes,
             checks=order.checks,
+            units=order.units if isinstance(order, DoConvertingMap) else (),
         )
-        request = amended_request(request, order)
         cost_s = order.split.size * resources.record_cost_s
         ctx.run(str(self.id), Work(partial(map_task, request, resources.scratch), (), cost_s, Mapped))
 
@@ -332,6 +336,19 @@ class ReduceAttempt:
             reported=(reduced.counters, reduced.facts) if reduced.facts else reduced.counters,
             seconds=ctx.now - self._began_s,
         )
+
+
+def _experiment_facts(facts: Facts | None) -> Facts | None:
+    """Remove the unit report if it has only the known units of an experiment's built-in sensors.
+
+    Stored runs would not replay with the report.
+    """
+    if facts is None or facts.units is None or facts.units.converted:
+        return facts
+    for kind in facts.units.kinds:
+        if facts.units.stated_units_of(kind) not in ([], [SENSOR_UNITS.get(kind)]):
+            return facts
+    return replace(facts, units=None).or_none()
 
 
 def _chunk_count(size_bytes: int) -> int:

@@ -29,6 +29,7 @@ from gateway.mapreduce.engine.messages import (
     Attempt,
     Cancel,
     CannotFetch,
+    DoConvertingMap,
     DoMap,
     DoReduce,
     Failed,
@@ -493,7 +494,9 @@ class Coordinator(Node):
             # Only the first map task checks the combiner or aggregates on a sample.
             checks = task.number == 0
             order = DoMap(run.attempt, job.log.to_read(task.split), suspects, skip, checks, deadline_s)
-            ctx.send(run.worker, job.review.amended(order))
+            if job.units:
+                order = DoConvertingMap(**msgspec.structs.asdict(order), units=job.units)
+            ctx.send(run.worker, order)
             return
         places = job.places(task.number)
         ctx.send(run.worker, DoReduce(run.attempt, places, deadline_s))

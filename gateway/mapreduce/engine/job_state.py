@@ -15,7 +15,6 @@ import msgspec
 from gateway.mapreduce.compute.bad_records import MapTally, refusal_of
 from gateway.mapreduce.compute.requests import SAMPLES_MAX, BadRecord
 from gateway.mapreduce.data.counters import sum_counters
-from gateway.mapreduce.engine.map_review import MapReview
 from gateway.mapreduce.engine.messages import (
     Attempt,
     Failed,
@@ -29,9 +28,10 @@ from gateway.mapreduce.engine.messages import (
 )
 from gateway.mapreduce.engine.query_copies import is_query
 from gateway.mapreduce.engine.schedule import JobTasks, RunningAttempt, Task
-from gateway.mapreduce.facts import Facts
+from gateway.mapreduce.facts import Facts, must_repeat, unit_targets
 from gateway.mapreduce.inputs.key_ranges import KeyRanges
 from gateway.mapreduce.inputs.splits import BadFile, RangeSplit, Split, StoreSplit
+from gateway.mapreduce.inputs.units import Targets
 from gateway.mapreduce.model.job import JobSource
 from gateway.mapreduce.output.empty_input import Searched
 from kv.slots import SLOTS
@@ -122,7 +122,8 @@ class JobRun:
         """All reduce attempts, so that uncommitted output can be deleted."""
         self.lost_attempts = 0
         self.backups = 0
-        self.review = MapReview()
+        self.units: Targets = ()
+        """What map tasks must convert or watch. It is not logged, because a restart finds the same."""
         self.is_discarded = is_query(log.source) and not self.runs
         """Whether the result is gone. A restart discards that of a query."""
         if log.splits:
@@ -214,7 +215,7 @@ class JobRun:
     def on_map_done(self, worker: Address, done: MapDone, now: float) -> list[RunningAttempt] | None:
         """Complete a map task. Returns its other attempts to cancel, or None if the report is not needed."""
         task = self.task(done.attempt)
-        if task is None or task.state == "completed" or not self.review.accepts(facts_of(done)):
+        if task is None or task.state == "completed" or must_repeat(facts_of(done), self.units):
             return None
         others = self._complete(task, done, worker)
         task.local = not done.read_from or device_of(done.read_from) == device_of(worker)
@@ -226,18 +227,18 @@ class JobRun:
         return others
 
     def review_maps(self, now: float) -> list[RunningAttempt]:
-        """After the last map, reschedule the maps that the review rejects. Raises BadFile.
+        """After the last map, reschedule the maps that miss a target of `units`. Raises BadFile.
 
         Returns the reduce attempts to cancel, which may have fetched rejected output. None of them has
         begun to reduce, because they wait for `Watermark`.
         """
         try:
-            self.review.update(self.source.name, map(facts_of, self.maps_done.values()))
+            self.units = unit_targets(self.source.name, map(facts_of, self.maps_done.values()))
         except BadFile:
             self._cause = "bad-file"
             raise
         for task in self.work.maps:
-            if not self.review.accepts(facts_of(self.maps_done[task.number])):
+            if must_repeat(facts_of(self.maps_done[task.number]), self.units):
                 self._reschedule(task, now)
         cancelled: list[RunningAttempt] = []
         for task in self.work.reduces:

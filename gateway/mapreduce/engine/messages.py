@@ -125,7 +125,7 @@ class DoMap(Message, frozen=True, array_like=True, tag=304):
 
 
 class DoConvertingMap(DoMap, frozen=True, array_like=True, tag=318):
-    """Run a map task in the units that `map_review` has chosen."""
+    """Run a map task in the units that `facts.unit_targets` has chosen."""
 
     units: Targets = ()
 

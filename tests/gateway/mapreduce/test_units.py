@@ -141,7 +141,7 @@ def test_the_coordinator_converts_across_splits():
 def test_a_crash_during_the_conversion_changes_nothing(device):
     scene = stored(METERS, worker=WorkerConfig("", record_cost_s=0.5))
     id_ = scene.submit(job(MEAN))
-    scene.until(lambda: bool(scene.coordinator._jobs.get(id_).review.targets), 60, "choosing the unit")
+    scene.until(lambda: bool(scene.coordinator._jobs.get(id_).units), 60, "choosing the unit")
     scene.world.apply(Crash(device))
     scene.run(1)
     scene.world.apply(Restart(device))

@@ -1,7 +1,5 @@
 """Which reports of tasks count, which failures cost a record, and which end the job."""
 
-from unittest.mock import Mock
-
 import pytest
 from msgspec.structs import replace
 
@@ -11,6 +9,7 @@ from gateway.mapreduce.engine.messages import Attempt, Failed, MapDone, ReduceDo
 from gateway.mapreduce.facts import Facts
 from gateway.mapreduce.inputs.key_ranges import KeyRanges
 from gateway.mapreduce.inputs.splits import RangeSplit, StoreSplit
+from gateway.mapreduce.inputs.units import UnitReport
 from gateway.mapreduce.model.job import JobSource
 
 
@@ -143,10 +142,9 @@ def test_a_restart_remembers_where_a_split_has_moved(job):
 def test_a_map_that_the_review_rejects_runs_again_and_so_do_the_reducers(job):
     job.plan([None] * 2, 0)
     reducer = job.begin(job.work.reduces[0], Attempt("j", "reduce", 0, 0), "a/worker", 0, backup=False)
-    rejected = Facts(headings=("kW",))
+    rejected = Facts(units=UnitReport(payloads={"power": {"kW": 2}}))
     finish_map(job, 0, reported=({}, rejected))
-    finish_map(job, 1)
-    job.review = Mock(accepts=lambda facts: facts != rejected)
+    finish_map(job, 1, reported=({}, Facts(units=UnitReport(payloads={"power": {"W": 40}}))))
     assert job.review_maps(1) == [reducer]
     assert (job.work.reduces[0].state, job.run_of(reducer.attempt)) == ("idle", None)
     finish_map(job, 0, reported=({}, rejected))
