@@ -94,10 +94,7 @@ class Exact:
 
     def divided_by(self, count: int) -> float:
         """Return the double nearest to the quotient, or an infinity on overflow."""
-        try:
-            return self.numerator / (count << self.scale)
-        except OverflowError:
-            return inf if self.numerator > 0 else -inf
+        return quotient(self.numerator, count << self.scale)
 
     def reduced(self) -> tuple[int, int]:
         """Return numerator and scale in lowest terms."""
@@ -108,14 +105,6 @@ class Exact:
         trailing_zeros = lowest_set_bit.bit_length() - 1
         shift = min(scale, trailing_zeros)
         return numerator >> shift, scale - shift
-
-
-def rounded(exact: Fraction) -> float:
-    """Return the nearest double, or an infinity on overflow."""
-    try:
-        return float(exact)
-    except OverflowError:
-        return inf if exact > 0 else -inf
 
 
 def square_root(exact: Fraction) -> float:

@@ -17,7 +17,7 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
-from gateway.mapreduce.aggregates.exact import fixed, rounded
+from gateway.mapreduce.aggregates.exact import fixed, quotient
 from gateway.mapreduce.aggregates.ordered import SortedPoints
 from gateway.mapreduce.aggregates.time_weighted import (
     NO_VALUE,
@@ -107,7 +107,8 @@ class _HeldCounter(HeldValue):
             self.coverage = period.share(covered)
         if steps is None and not spread_after and (not covered or self._read_s == inf):
             return None
-        return rounded(Fraction(steps or 0) + (spread_after - spread_before))
+        rise = Fraction(steps or 0) + (spread_after - spread_before)
+        return quotient(*rise.as_integer_ratio())
 
     def _take_steps(self, until_s: float) -> Decimal | None:
         """Take the steps that end up to and at a time. Return their sum, if there are any."""

@@ -20,7 +20,7 @@ from gateway.mapreduce.aggregates.aggregate import (
     integer_of,
     number,
 )
-from gateway.mapreduce.aggregates.exact import Exact, as_finite_doubles, rounded, square_root
+from gateway.mapreduce.aggregates.exact import Exact, as_finite_doubles, quotient, square_root
 
 _PACKED_SUM = Decoder(tuple[int, bytes, int])
 _PACKED_SQUARES = Decoder(tuple[int, bytes, int, bytes, int])
@@ -145,4 +145,4 @@ class Variance(_Moments):
         total = state.sum.fraction()
         squared_deviations = state.squares.fraction() - total * total / state.count
         variance = squared_deviations / Fraction(state.count - 1)
-        return square_root(variance) if self.deviation else rounded(variance)
+        return square_root(variance) if self.deviation else quotient(*variance.as_integer_ratio())

@@ -79,7 +79,7 @@ class QuantileSketch(Aggregate["Sketch", Number, "float | None"]):
             return None
         at, below = self._position(state)
         low, high, bucket_count = map(float, buckets[:, at])
-        if not self.rank_error(state):
+        if low == high or below in (0, bucket_count - 1):
             # The result is exact: the rank is at an end of its bucket, or the bucket has one distinct value.
             return high if below else low
         sampled_values = state.sample[_LOWS]
@@ -97,16 +97,6 @@ class QuantileSketch(Aggregate["Sketch", Number, "float | None"]):
         estimate_min = high - abs(high) * self.relative_error
         estimate_max = low + abs(low) * self.relative_error
         return min(max(estimate, estimate_min), estimate_max)
-
-    def rank_error(self, state: Sketch) -> float:
-        """Bound the error of the result's rank, as a share of all values. It is 0 for an exact result."""
-        if not self._compact(state).dropped_bits:
-            return 0.0
-        at, below = self._position(state)
-        low, high, bucket_count = state.buckets[:, at]
-        if low == high or below in (0, bucket_count - 1):
-            return 0.0
-        return float(bucket_count / state.buckets[_COUNTS].sum())
 
     def pack(self, state: Sketch) -> bytes:
         lows, highs, counts = self._compact(state).buckets
