@@ -6,6 +6,7 @@ from base64 import b64decode
 from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 from hashlib import sha256
+from heapq import merge
 from math import inf
 from pathlib import Path
 from typing import Any
@@ -14,7 +15,7 @@ import msgspec
 
 from gateway.mapreduce.compute.requests import BadRecord
 from gateway.mapreduce.data.records import Record
-from gateway.mapreduce.data.sorted_runs import frame, merged, pairs_of
+from gateway.mapreduce.data.sorted_runs import frame, pairs_of
 from gateway.mapreduce.facts import Facts
 from gateway.mapreduce.in_network import NAME as COMBINE
 from gateway.mapreduce.in_network import CombineConfig, Piece
@@ -424,5 +425,5 @@ def _is_record_of(fields: dict[str, Any], source: JobSource) -> bool:
 
 def _rows_digest(result: Result) -> str:
     """Compute a digest that does not depend on the partitioning."""
-    pairs = merged([pairs_of(bytes(part)) for part in result.parts])
+    pairs = merge(*[pairs_of(bytes(part)) for part in result.parts])
     return sha256(b"".join(frame(key, row) for key, row in pairs)).hexdigest()

@@ -109,9 +109,6 @@ class LargeResult(Result, frozen=True, kw_only=True, dict=True):
     def rows(self) -> Iterator[tuple[Any, Any]]:
         return (((), row) for batch in self._select("*") for row in _dicts(batch, self.column_types))
 
-    def table(self) -> Table:
-        return self.head(self.row_count)
-
     def batches(self) -> Iterator[Table]:
         for batch in self._select("*"):
             yield Table(tuple(self.column_types), tuple(batch), keys=0)

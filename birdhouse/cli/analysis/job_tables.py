@@ -78,7 +78,7 @@ def save_plot(outcome: Outcome, plot: Path | None, columns: list[str] | None, un
 def _print_result(outcome: Outcome, form: str, rows_max: int) -> None:
     result = outcome.result
     if form in ("csv", "jsonl"):
-        sys.stdout.writelines(job_outputs.texts(result, form))
+        sys.stdout.writelines(result.texts(form))
     else:
         table = result.preview(rows_max)
         if outcome.name != "sql":  # A query must select a device by its stored name.

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 
 from gateway.mapreduce.api.job_runs import Outcome
@@ -92,13 +92,8 @@ def write(outcome: Outcome, path: Path, form: str) -> str:
         columns = ", ".join(f"{name} {sql_type}" for name, sql_type in types.items())
         return f"{path} ({columns})"
     with writing(path), replacing(path, durable=False) as partial, partial.open("wb") as file:
-        file.writelines(map(str.encode, texts(result, form)))
+        file.writelines(map(str.encode, result.texts(form)))
     return str(path)
-
-
-def texts(result: Result, form: str) -> Iterator[str]:
-    """Format a result as "csv" or "jsonl", one batch of rows at a time."""
-    return result.texts(form)
 
 
 def _parquet_metadata(outcome: Outcome) -> dict[str, str]:

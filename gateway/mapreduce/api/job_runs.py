@@ -235,13 +235,6 @@ def _with_file_zone(source: JobSource, plan: InputPlan) -> JobSource:
     return with_zone(source, zone) if zone else source
 
 
-def _run_over_store(source: JobSource, at: str | ApiClient) -> Result:
-    from gateway.mapreduce.executors.deployed import run_deployed
-
-    _, result = run_deployed(gateway(at), source)
-    return result
-
-
 def _check_can_read_store(source: JobSource, executor: str) -> None:
     """Raise InputError if the executor or the job's options need files."""
     if executor != "birdhouse":
@@ -300,6 +293,8 @@ def list_jobs(at: str | ApiClient, *, expected: bool = True) -> dict[str, Any]:
 
 def _check_stored_fields(source: JobSource, result: Result, stored: Series, at: str | ApiClient) -> None:
     """Raise InputError if a result is empty or 0 because no stored record has a field of the job."""
+    from gateway.mapreduce.executors.deployed import run_deployed
+
     job = load(source)
     fields = list(empty_fields(source, result))
     if not result.records:
@@ -309,7 +304,7 @@ def _check_stored_fields(source: JobSource, result: Result, stored: Series, at: 
         fields = list(wanted_of(source, job).columns)
     for field in fields:
         if field not in result.facts.headings:
-            counts = _run_over_store(_probe(field), at)
+            _, counts = run_deployed(gateway(at), _probe(field))
             if not any(row["n"] for _, row in counts.rows()):
                 check_value(field, (), stored)
 

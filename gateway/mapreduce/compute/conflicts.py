@@ -14,7 +14,7 @@ from typing import NamedTuple
 import numpy as np
 from msgspec.structs import replace
 
-from gateway.mapreduce.compute.files import blocks_of, records_of_block, records_of_file
+from gateway.mapreduce.compute.files import blocks_of, records_of_block, records_of_table
 from gateway.mapreduce.compute.findings import Findings, series_hashes
 from gateway.mapreduce.compute.profiling import RECORDS_MAX, Profiler, batch_of, series_of
 from gateway.mapreduce.data.records import Record
@@ -72,7 +72,7 @@ def _places(job: Job, split: FileSplit, examples: list[int]) -> Iterator[Place]:
         return list(filter(takes, records_of_block(file, line, data, lambda where, why: None)))
 
     if layout.native:
-        all_records = (record for record in records_of_file(split, job.source) if isinstance(record, Record))
+        all_records = records_of_table(split, job.source)
         while records := list(islice(all_records, RECORDS_MAX)):
             yield from examples_among(records).values()
         return

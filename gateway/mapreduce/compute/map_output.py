@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack
+from heapq import merge
 from zlib import crc32
 
 import numpy as np
@@ -15,7 +16,7 @@ import numpy as np
 from gateway.mapreduce.columnar.states import States, has_columnar_states, key_ranges
 from gateway.mapreduce.compute.scratch import Scratch
 from gateway.mapreduce.data import keys
-from gateway.mapreduce.data.sorted_runs import FAN_IN_MAX, Pair, merged, read_run, write_run
+from gateway.mapreduce.data.sorted_runs import FAN_IN_MAX, Pair, read_run, write_run
 from gateway.mapreduce.model.job import Job
 from gateway.mapreduce.model.operators import Operator, UserCodeError, combined
 
@@ -104,18 +105,18 @@ def merged_runs(scratch: Scratch, names: Iterable[str], temporary: str, operator
         name = f"{temporary}{number}"
         number += 1
         with ExitStack() as open_files, scratch.writing(name) as file:
-            pairs = merged([read_run(open_files.enter_context(scratch.reading(run))) for run in to_merge])
+            pairs = merge(*[read_run(open_files.enter_context(scratch.reading(run))) for run in to_merge])
             write_run(file, _combined(operator, pairs))
         remaining.append(name)
     with ExitStack() as open_files:
-        yield from merged([read_run(open_files.enter_context(scratch.reading(run))) for run in remaining])
+        yield from merge(*[read_run(open_files.enter_context(scratch.reading(run))) for run in remaining])
     scratch.remove(temporary)
 
 
 def _combined(operator: Operator, run: Iterator[Pair]) -> Iterator[Pair]:
     if has_columnar_states(operator):
         for states, pairs in key_ranges(operator, run):
-            yield from merged([states.blocks(), combined(operator, pairs)])
+            yield from merge(states.blocks(), combined(operator, pairs))
     elif operator.combines:
         yield from combined(operator, run)
     else:

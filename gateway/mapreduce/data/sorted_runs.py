@@ -1,4 +1,4 @@
-"""Reads, writes and merges sorted runs, which are files of (key, value) pairs in byte order.
+"""Reads and writes sorted runs, which are files of (key, value) pairs in byte order.
 
 A pair is stored as key length, value length (4 bytes each, big endian), key, value. Values are sorted too, so
 a reducer's input does not depend on timing or on the splits.
@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Iterable, Iterator
-from heapq import merge
 from io import BytesIO
 from itertools import groupby
 from operator import itemgetter
@@ -67,11 +66,6 @@ def read_run(file: BinaryIO) -> Iterator[Pair]:
 def pairs_of(data: bytes) -> Iterator[Pair]:
     """Yield the pairs in `data`. Raises `TruncatedRun`."""
     return read_run(BytesIO(data))
-
-
-def merged(runs: Iterable[Iterable[Pair]]) -> Iterator[Pair]:
-    """Merge sorted runs."""
-    return merge(*runs)
 
 
 def grouped(pairs: Iterable[Pair]) -> Iterator[tuple[bytes, Iterator[bytes]]]:

@@ -164,7 +164,7 @@ class Job:
     def key_ranges(self) -> KeyRanges:
         """The stored keys that the job needs. A join needs those of both its sides."""
         source = self.source
-        sides = _selections_of_sides(self) or [source]
+        sides = [side.selection for side in sides_of(self.does)] or [source]
         # An import may have stored a kind under another name than the job uses.
         imported = []
         for side in sides:
@@ -243,11 +243,7 @@ def stated_selection(job: Job) -> Selection:
 
 def stated_selections(job: Job) -> list[Selection]:
     """`stated_selection`, followed by the selections of a join's sides."""
-    return [stated_selection(job), *_selections_of_sides(job)]
-
-
-def _selections_of_sides(job: Job) -> list[Selection]:
-    return [side.selection for side in sides_of(job.does)]
+    return [stated_selection(job), *(side.selection for side in sides_of(job.does))]
 
 
 def slide_s(job: Job) -> float:

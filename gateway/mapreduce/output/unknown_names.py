@@ -5,10 +5,9 @@ This check runs only after an empty result, so it may read the whole input.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 
-from gateway.mapreduce.compute.files import records_of_file
-from gateway.mapreduce.data.records import Record
+from gateway.mapreduce.compute.files import records_of_table
 from gateway.mapreduce.inputs.row_kinds import stored_kinds_called
 from gateway.mapreduce.inputs.splits import FileSplit, Selection
 from gateway.storage.import_records.tables import REMAINDER_KIND
@@ -30,7 +29,7 @@ def check_value(name: str, tables: Sequence[FileSplit], stored: Series) -> None:
         assert layout is not None
         if not layout.has_payloads:
             names |= dict.fromkeys(layout.names)
-        for record in _records(table):
+        for record in records_of_table(table, Selection()):
             if name in record.fields:
                 return
             if layout.kind >= 0 or layout.has_payloads:
@@ -41,10 +40,6 @@ def check_value(name: str, tables: Sequence[FileSplit], stored: Series) -> None:
             f"no record has the value {name!r}; the input has {listed_names(names)}",
             hint=f"did you mean {closest!r}?" if closest else "",
         )
-
-
-def _records(table: FileSplit) -> Iterator[Record]:
-    return (record for record in records_of_file(table, Selection()) if isinstance(record, Record))
 
 
 def listed_names(names: Iterable[str]) -> str:
