@@ -85,7 +85,7 @@ def map_with_retries(request: MapRequest, scratch: Scratch) -> Mapped:
 
 @printing_to_stderr()
 def fingerprint_task(request: MapRequest, scratch: Scratch) -> Mapped:
-    """Write the profile of a table's split, without running the job. Unreadable rows are ignored."""
+    """Write the profile of a table's split, without running the job. The map task reports bad rows."""
     split = request.given
     assert isinstance(split, FileSplit)
     try:
@@ -94,11 +94,13 @@ def fingerprint_task(request: MapRequest, scratch: Scratch) -> Mapped:
             assert profiler is not None
             if input_obstacle(split) or not is_worth_columns(split, scratch):
                 for at, part in enumerate(split.files):
-                    _consume(profiler.selected(records_of_file(part, Selection(), _ignore_bad_row), at))
+                    _consume(profiler.selected(records_of_file(part, Selection()), at))
                 return Mapped(request.output)
             wanted = BatchSpec(job.source, profiler.fields)
             with connect() as database:
-                for piece in scan(database, [split], wanted, _ignore_bad_row, budget_of(request, job)):
+                for piece in scan(
+                    database, [split], wanted, lambda where, why: None, budget_of(request, job)
+                ):
                     profiler.add(piece.batch, piece.unselected)
                     for file, record in piece.others:
                         _consume(profiler.selected([record], file))
@@ -161,10 +163,6 @@ def reduce_task(request: ReduceRequest, scratch: Scratch) -> Reduced:
         return Reduced(request.output, rows, size_bytes, counters.totals, facts=facts)
     except _TASK_ERRORS as error:
         return _failed(Reduced, request, error)
-
-
-def _ignore_bad_row(where: object, why: object) -> None:
-    """Ignore a row that cannot be read. The map task reports it later."""
 
 
 def _consume(records: Iterable[object]) -> None:

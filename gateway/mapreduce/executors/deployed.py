@@ -40,10 +40,10 @@ _POLL_INTERVAL_MIN_S = 0.03
 
 
 class JobApiClient:
-    """A client for the job API. `url` is an `ApiClient`, or a URL with an optional bearer token."""
+    """A client for the job API. `url` is an `ApiClient`, or a URL that needs no token."""
 
-    def __init__(self, url: str | ApiClient, token: str = "") -> None:
-        self._api = url if isinstance(url, ApiClient) else ApiClient([url], token)
+    def __init__(self, url: str | ApiClient) -> None:
+        self._api = url if isinstance(url, ApiClient) else ApiClient([url], "")
 
     def submit(self, source: JobSource, paths: Sequence[Path] = ()) -> JobState:
         """Submit a job. Raises JobFailed if the gateway rejects it."""

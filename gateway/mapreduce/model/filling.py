@@ -127,15 +127,11 @@ class Filling:
             return inf
         return self.until_s + self.windows.lag_s
 
-    def apply(
-        self, rows: Iterable[Pair], watermark_s: float, tallies: dict[str, Tally] | None = None
-    ) -> Iterator[Pair]:
+    def apply(self, rows: Iterable[Pair], watermark_s: float, tallies: dict[str, Tally]) -> Iterator[Pair]:
         """Yield a reducer's sorted rows and the added ones. Raises BadValue for too long a gap.
 
         The incidents of the time-weighted columns are added to `tallies`.
         """
-        if tallies is None:
-            tallies = {}
         unpacked: Iterator[tuple[Any, Row]] = ((keys.unpack(key), unpack_value(row)) for key, row in rows)
         for key, keyed_rows in groupby(unpacked, _series_of):
             own_rows = ((full_key[-1], row) for full_key, row in keyed_rows)

@@ -55,9 +55,7 @@ _FROM_1980_TO_2099 = 4
 _AFTER_2099 = 5
 
 
-def check_input(
-    source: JobSource, findings: Findings, keep_flag: str = f"--set {SAME_INSTANT_PARAMETER}=keep"
-) -> Iterator[Diagnostic]:
+def check_input(source: JobSource, findings: Findings, keep_flag: str) -> Iterator[Diagnostic]:
     """Yield the warnings about a job's input.
 
     Raises BadFile if a series has two values at one instant, and a column or a file separates them.
