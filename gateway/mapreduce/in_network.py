@@ -279,7 +279,6 @@ class Combine(Node):
         ctx.set_timer(_EPOCH, wait_s + ctx.rng.uniform(0, config.slot_s / 2))
 
     def _restore(self, ctx: Context) -> None:
-        """Load the durable state."""
         states = ctx.store.scan(_STATE, prefix_end(_STATE))
         self._states = {key.removeprefix(_STATE): state for key, state in states}
         self._records = int(ctx.store.get(_RECORDS) or 0)

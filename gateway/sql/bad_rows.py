@@ -18,8 +18,6 @@ _NO_INDEX = -1
 
 
 class BadRows:
-    """Counts the bad rows of tables."""
-
     def __init__(self, tables: Sequence[FileSplit], limit: BadRowsLimit) -> None:
         self._tables = tables
         self._limit = limit

@@ -53,8 +53,6 @@ class Count(Aggregate[int, Any, int]):
 
 
 class _Moments(Aggregate["Moments", Number, Any]):
-    """Base class of `Sum`, `Mean` and `Variance`."""
-
     _squares = False
 
     def zero(self) -> Moments:

@@ -26,8 +26,6 @@ class PlannedSplit(msgspec.Struct, frozen=True):
 
 
 class JobPlan(msgspec.Struct, frozen=True):
-    """How a job would run."""
-
     name: str
     does: str
     reads: str

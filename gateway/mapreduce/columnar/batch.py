@@ -109,7 +109,6 @@ class Values(NamedTuple):
         return Values(self.numbers[rows], self.whole[rows], self.texts.take(rows))
 
     def present(self) -> Mask:
-        """Which rows are not None."""
         return ~np.isnan(self.numbers) | (self.texts.codes >= 0)
 
 

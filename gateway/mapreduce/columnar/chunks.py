@@ -73,7 +73,6 @@ class Chunk(NamedTuple):
 
     @property
     def layout(self) -> Layout:
-        """The layout of the first table."""
         return self.stretches[0].table.layout
 
     @property

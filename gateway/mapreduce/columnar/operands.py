@@ -70,7 +70,6 @@ def cells_of(batch: Batch, getter: Getter) -> Cells:
 
 
 def present(cells: Cells) -> Mask:
-    """Which cells are not None."""
     if isinstance(cells, Values):
         return cells.present()
     if isinstance(cells, Texts):
@@ -117,7 +116,6 @@ def _has_marker_word(cells: Cells) -> Mask:
 
 
 def _without_texts(cells: Cells, rows: Mask) -> Cells:
-    """Replace the text in some rows by None."""
     if not rows.any():
         return cells
     texts = cells.texts if isinstance(cells, Values) else cells

@@ -241,5 +241,4 @@ def aliased_kinds(layout: Layout, kinds: Texts) -> Texts:
 
 
 def _has_other_text(values: Values) -> Mask:
-    """Which rows have text that is no marker."""
     return values.texts.test(lambda text: not is_marker(text))

@@ -19,8 +19,6 @@ SAMPLES_MAX = 10
 
 
 class BadRecord(msgspec.Struct, frozen=True, array_like=True):
-    """A record on which a function failed."""
-
     index: int
     """Zero-based index in the split, or -1 for a row that is left out without a second try."""
     record: str
@@ -28,8 +26,6 @@ class BadRecord(msgspec.Struct, frozen=True, array_like=True):
 
 
 class MapRequest(msgspec.Struct, frozen=True):
-    """The arguments of a map task."""
-
     job: JobSource
     given: str | FileSplit
     """The input: a scratch file of encoded observations, or a split of a local file."""
@@ -72,8 +68,6 @@ class Mapped(Message, frozen=True, array_like=True, tag=370):
 
 
 class ReduceRequest(msgspec.Struct, frozen=True):
-    """The arguments of a reduce task."""
-
     job: JobSource
     inputs: tuple[str, ...]
     """Names of runs."""

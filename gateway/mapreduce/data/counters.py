@@ -78,7 +78,6 @@ class Counters:
             self.now.clear()
 
     def discard(self) -> None:
-        """Drop the staged increments."""
         self.now.clear()
 
 

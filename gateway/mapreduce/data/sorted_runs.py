@@ -27,7 +27,6 @@ class TruncatedRun(ValueError):
 
 
 def frame(key: bytes, value: bytes) -> bytes:
-    """One pair as bytes."""
     return _LENGTHS.pack(len(key), len(value)) + key + value
 
 

@@ -138,7 +138,6 @@ class MapAttempt:
         self._reader.start(ctx)
 
     def on_mapped(self, ctx: Context, mapped: Mapped) -> None:
-        """Report the outcome of the task's process."""
         bad = _samples(mapped.bad)
         if mapped.failure:
             reason = _short(mapped.failure)

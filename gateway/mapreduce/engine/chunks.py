@@ -33,7 +33,6 @@ class ResultStore:
         self._client = client
 
     def read(self, ctx: Context, done: ReduceDone, chunk: int, on_chunk: OnChunk) -> None:
-        """Read one chunk of a partition."""
         if self._client is None:
             on_chunk(ctx, None, "there is no storage tier here")
             return

@@ -85,8 +85,6 @@ _NO_SENDER: Address = ""
 
 
 class CoordinatorConfig(msgspec.Struct, frozen=True):
-    """The coordinator's settings."""
-
     workers: tuple[Address, ...]
     policy: Policy = Policy()
     dead_after_s: float = 4.0

@@ -54,7 +54,6 @@ class JobStore:
 
     @property
     def active(self) -> list[JobRun]:
-        """The jobs that have not ended."""
         return [job for job in self._jobs.values() if job.runs]
 
     def save(self, ctx: Context, job: JobRun) -> None:
@@ -63,12 +62,10 @@ class JobStore:
         ctx.store.put(_key(job.id), msgspec.msgpack.encode(job.log))
 
     def save_map(self, ctx: Context, done: MapDone) -> None:
-        """Record the outcome of a map task."""
         attempt = done.attempt
         ctx.store.put(f"map:{attempt.job}:{attempt.task:06d}".encode(), msgspec.msgpack.encode(done))
 
     def discard_result(self, ctx: Context, job: JobRun) -> None:
-        """Record that a job's result is no longer kept."""
         job.is_discarded = True
         ctx.store.put(_discarded_key(job.id), b"")
 

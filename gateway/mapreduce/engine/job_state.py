@@ -170,7 +170,6 @@ class JobRun:
         self.log = msgspec.structs.replace(self.log, splits=splits)
 
     def task(self, attempt: Attempt) -> Task | None:
-        """Return the task of an attempt."""
         tasks = self.work.tasks(attempt.kind)
         return tasks[attempt.task] if attempt.task < len(tasks) else None
 

@@ -148,7 +148,6 @@ class Publisher:
         self._sweep_after(ctx, self._jobs.get(job_id))
 
     def send_status(self, ctx: Context, sender: Address, number: int, job_id: str) -> None:
-        """Send the status of a job and its tasks."""
         job = self._jobs.get(job_id)
         if job is None:
             ctx.send(sender, JobTold(number, None, f"there is no job {job_id!r}", unknown=True))

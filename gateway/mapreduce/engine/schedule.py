@@ -27,8 +27,6 @@ from underlay.node import Address, device_of
 
 
 class Policy(msgspec.Struct, frozen=True):
-    """The scheduler's settings."""
-
     map_slots: int = 1
     """Concurrent map attempts per worker."""
     reduce_slots: int = 1
@@ -40,8 +38,6 @@ class Policy(msgspec.Struct, frozen=True):
 
 @dataclass
 class RunningAttempt:
-    """A running attempt."""
-
     attempt: Attempt
     worker: Address
     began_s: float
@@ -53,8 +49,6 @@ class RunningAttempt:
 
 @dataclass
 class Task:
-    """One task of a job."""
-
     kind: str
     number: int
     split: Split | None = None
@@ -84,8 +78,6 @@ class Task:
 
 @dataclass
 class JobTasks:
-    """The tasks of one job."""
-
     id: str
     since_s: float
     maps: list[Task]
@@ -93,7 +85,6 @@ class JobTasks:
 
     @property
     def attempts(self) -> list[tuple[Task, RunningAttempt]]:
-        """The running attempts, with their tasks."""
         return [(task, run) for task in (*self.maps, *self.reduces) for run in task.runs]
 
     def tasks(self, kind: str) -> list[Task]:
@@ -110,8 +101,6 @@ class JobTasks:
 
 @dataclass
 class Assignment:
-    """The assignment of a task to a worker."""
-
     worker: Address
     job: str
     task: Task

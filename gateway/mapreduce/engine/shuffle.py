@@ -79,7 +79,6 @@ class Fetcher:
         return tuple(name for name in names if name != _NO_FILE)
 
     def on_places(self, ctx: Context, places: tuple[OutputLocation, ...]) -> None:
-        """Handle new or changed locations."""
         for place in places:
             self._known[place.task] = place
             self.missing.pop(place.task, None)

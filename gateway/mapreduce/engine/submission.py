@@ -111,7 +111,6 @@ def inspect_job(
 
 
 def new_log_entry(id_: str, submit: Submit, loaded: Loaded, now: float) -> JobLog:
-    """Create the log entry of a new job."""
     return JobLog(
         id=id_,
         source=submit.source,

@@ -64,8 +64,6 @@ _NO_SUCH_OUTPUT = -1
 
 
 class WorkerConfig(msgspec.Struct, frozen=True):
-    """A worker's settings."""
-
     coordinator: Address
     heartbeat_s: float = 0.5
     """Interval between heartbeats."""

@@ -73,7 +73,6 @@ class WorkerRegistry:
         return min(distances, default=FAR_HOPS)
 
     def activities(self) -> dict[str, str]:
-        """Describe each worker's current activity."""
         return {worker: _activity(status) for worker, status in self._workers.items()}
 
 

@@ -38,8 +38,6 @@ _CALLS_PER_THREAD = 4
 
 
 class DaskWorkspace(Workspace):
-    """A `Workspace` on a cluster."""
-
     round_factor = 4
 
     def __init__(self, cluster: DaskCluster, split_bytes: int) -> None:

@@ -60,7 +60,6 @@ class JobApiClient:
         return _state(self._request("POST", "/jobs", msgspec.json.encode(document)))
 
     def job(self, id_: str) -> JobState:
-        """Return a job's status."""
         return _state(self._request("GET", f"/jobs/{id_}"))
 
     def jobs(self) -> dict[str, Any]:

@@ -120,7 +120,6 @@ class UnitReport(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @classmethod
     def merged(cls, reports: Sequence[UnitReport]) -> UnitReport | None:
-        """The reports of several tasks as one."""
         if not reports:
             return None
         payloads: dict[str, dict[str, int]] = {}

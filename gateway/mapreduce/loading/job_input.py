@@ -78,7 +78,6 @@ def with_names(source: JobSource) -> JobSource:
 
 
 def expected_input(source: JobSource) -> ExpectedInput:
-    """What a job expects of its files."""
     job = load(source)
     takes_records = _takes_records(job)
     if takes_records is False and any(is_added_bound(source, name) for name in BOUNDS):

@@ -87,7 +87,6 @@ def unwrapped(getter: object) -> Iterator[object]:
 
 
 def _is_built_in(getter: object) -> bool:
-    """Whether a getter or filter is not user code."""
     if isinstance(getter, FunctionType):
         return getter.__module__ in _BUILDERS
     return getter is None or type(getter) in (Field, attrgetter)

@@ -73,7 +73,6 @@ def fold_parts(parts: Sequence[Part], count: int) -> tuple[Part, ...]:
 
 
 def pieces_in(part: Part) -> Iterator[bytes]:
-    """Yield the content of a part."""
     if not isinstance(part, FilePart):
         yield part
         return
