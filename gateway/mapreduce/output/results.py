@@ -188,9 +188,9 @@ class Table(msgspec.Struct, frozen=True):
     keys: int
     """The number of leading columns that form the key."""
 
-    def csv(self, *, header: bool = True) -> str:
+    def csv(self) -> str:
         """Format as RFC 4180, with nested values as JSON. An apostrophe escapes spreadsheet formulas."""
-        text = _csv([[name] for name in self.columns]) if header else ""
+        text = _csv([[name] for name in self.columns])
         if self.rows and self.columns:
             text += _csv([_column_at(self.rows, at) for at in range(len(self.columns))])
         return text
