@@ -32,7 +32,7 @@ from underlay.paths.transmissions import measured_changes
 from underlay.radio.sensing import span_hops
 
 ASSUMED = "assumed"
-_FADES_S = {0: "independent losses", 2: "fades of 2 s"}
+_FADES = ((0, "independent losses", ASSUMED), (2, "fades of 2 s", ASSUMED))
 _LOSS_KEY = "profile_loss"
 _HIGH_LOSS_MIN = 0.01
 """The lowest loss for the case "more frame loss". Three times a loss of 0.01 % would test nothing."""
@@ -46,6 +46,8 @@ _DUTY_RULES = (
     (int(PERIOD_S), "an hourly duty-cycle budget", "ERC Recommendation 70-03"),
     (0, "a duty-cycle pause after each frame", ASSUMED),
 )
+"""A budget allows the bursts that handshakes need. Pauses do not, although the airtime is the same."""
+_HopsOf = Callable[[Network], list[LinkSpec]]
 _STACK_KEYS = ("deaf_backoff", "sends_all_fragments")
 _SENSING_KEY = "sensing_hops"
 _SENSING_HOPS = {
@@ -94,10 +96,10 @@ def open_assumptions(
     with errors_in_file(source.file):
         specs = [_Variant(source, overrides) for overrides in variants]
         user_keys = {key for inspected in specs for key in inspected.keys_set()}
-        fades = _fade_cases(specs, user_keys)
+        fades = _hop_cases(specs, user_keys, "fade_s", _FADES, _lossy)
         losses = _loss_cases(specs)
         repairs = _repair_cases(specs, user_keys, crashes=crashes)
-        duty_rules = _duty_rule_cases(specs, user_keys)
+        duty_rules = _hop_cases(specs, user_keys, _DUTY_KEY, _DUTY_RULES, _duty_limited)
     sharing = _sharing_cases(specs, user_keys)
     assumptions = [
         Assumption("frame loss", losses),
@@ -114,22 +116,19 @@ def open_assumptions(
     return [assumption for assumption in assumptions if assumption.cases]
 
 
-def _fade_cases(variants: Sequence[_Variant], user_keys: set[str]) -> list[Alternative]:
-    cases: list[Alternative] = []
-    for fade_s, label in _FADES_S.items():
-        overrides = {key: fade_s for variant in variants for key in variant.fade_keys(fade_s, user_keys)}
-        if overrides:
-            cases.append(Alternative(label, overrides))
-    return cases
-
-
-def _duty_rule_cases(variants: Sequence[_Variant], user_keys: set[str]) -> list[Alternative]:
-    """A budget allows the bursts that handshakes need. Pauses do not, although the airtime is the same."""
+def _hop_cases(
+    variants: Sequence[_Variant],
+    user_keys: set[str],
+    name: str,
+    values: Sequence[tuple[int, str, str]],
+    hops_of: _HopsOf,
+) -> list[Alternative]:
+    """An alternative for each value, label and basis with which the link key `name` changes some hop."""
     cases = []
-    for period_s, label, basis in _DUTY_RULES:
-        overrides = {key: period_s for variant in variants for key in variant.duty_keys(period_s, user_keys)}
-        if overrides:
-            cases.append(Alternative(label, overrides, basis))
+    for value, label, basis in values:
+        keys = [key for variant in variants for key in variant.hop_keys(name, value, hops_of, user_keys)]
+        if keys:
+            cases.append(Alternative(label, dict.fromkeys(keys, value), basis))
     return cases
 
 
@@ -288,16 +287,10 @@ class _Variant:
         written = parse_toml(self._source.text)
         return _has_key(written, key) and not lists_every_key(written, self._spec)
 
-    def fade_keys(self, fade_s: float, user_keys: set[str]) -> Iterator[str]:
-        """The keys at which this fade length would change a lossy hop."""
-        for key in (f"{name}.fade_s" for name in self._tables):
-            if key not in user_keys and self._changes(_lossy, key, fade_s):
-                yield key
-
-    def duty_keys(self, period_s: float, user_keys: set[str]) -> Iterator[str]:
-        """The keys at which this period would change a hop that has a duty cycle."""
-        for key in (f"{name}.{_DUTY_KEY}" for name in self._tables):
-            if key not in user_keys and self._changes(_duty_limited, key, period_s):
+    def hop_keys(self, name: str, value: int, hops_of: _HopsOf, user_keys: set[str]) -> Iterator[str]:
+        """The unset keys called `name` at which this value would change one of the hops."""
+        for key in (f"{table}.{name}" for table in self._tables):
+            if key not in user_keys and self._changes(hops_of, key, value):
                 yield key
 
     def lossy_profiles(self) -> Iterator[str]:
@@ -312,7 +305,7 @@ class _Variant:
             if link_profile(name).loss_ratio and self._changes(_lossy, _LOSS_KEY, losses):
                 yield name
 
-    def _changes(self, hops_of: Callable[[Network], list[LinkSpec]], key: str, value: object) -> bool:
+    def _changes(self, hops_of: _HopsOf, key: str, value: object) -> bool:
         before = hops_of(self._topology.network)
         if not before:
             return False
