@@ -59,7 +59,7 @@ def failure_sets(
     devices = tuple(among or candidates(topology))
     total = comb(len(devices), k)
     if total <= runs:
-        return _every_set(list(combinations(devices, k)), runs)
+        return every_set(list(combinations(devices, k)), runs)
     # Allow about two runs for each stratum, and never more strata than runs.
     strata_max = min(max(2, runs // 2), runs, STRATA_MAX)
     all_sets = _Stratum(failed=(), free=devices, draws=k)
@@ -120,7 +120,7 @@ class _Stratum(NamedTuple):
         return comb(len(self.free), self.draws)
 
 
-def _every_set(sets: Sequence[tuple[str, ...]], runs: int) -> list[FailureSet]:
+def every_set(sets: Sequence[tuple[str, ...]], runs: int) -> list[FailureSet]:
     """Repeat the sets in turn until there are `runs`. A set that runs more often weighs less each time."""
     rounds, extra = divmod(runs, len(sets))
     weighted_sets: list[FailureSet] = []

@@ -5,15 +5,14 @@ A fault with `count` normally draws its victims from the seed, so a few seeds ma
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Iterator, Sequence
-from itertools import cycle, islice, permutations
+from itertools import islice, permutations
 from math import comb, perm
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from topologies.faults.victims import candidates, failure_sets
+from topologies.faults.victims import candidates, every_set, failure_sets
 from topologies.network.topology import Topology
 from topologies.spec.model import FaultSettings, Spec
 from underlay.errors import InputError
@@ -41,12 +40,14 @@ def with_victims(spec: Spec, topology: Topology, seeds: Sequence[int]) -> Iterat
     if count > len(pool):
         raise InputError(f"cannot pick {count} of {len(pool)} devices", key="fault", hint="lower `count`")
     if len(picking_faults) > 1 and perm(len(pool), count) <= len(seeds):
-        victims_by_run = _every_order(pool, count, len(seeds))
+        # With several faults, it matters which device fails first.
+        exact = True
+        samples = every_set(list(permutations(pool, count)), len(seeds))
     else:
         covers_all_sets = comb(len(pool), count) <= len(seeds)
         exact = len(picking_faults) == 1 and covers_all_sets
         samples = failure_sets(topology, count, len(seeds), spec.seed, pool)
-        victims_by_run = [Victims(sample.victims, sample.weight, exact) for sample in samples]
+    victims_by_run = [Victims(sample.victims, sample.weight, exact) for sample in samples]
     for seed, victims in zip(seeds, victims_by_run, strict=True):
         order = list(victims.devices)
         # A sampled set does not say which fault gets which victim, so shuffle it.
@@ -76,16 +77,6 @@ def _with_named_devices(spec: Spec, victims: Sequence[str]) -> Spec:
         else:
             faults.append(fault)
     return replace(spec, fault=tuple(faults))
-
-
-def _every_order(pool: Sequence[str], count: int, runs: int) -> list[Victims]:
-    """Cycle through every order of victims, and give each order the same total weight.
-
-    With several faults, it matters which device fails first.
-    """
-    orders = list(islice(cycle(permutations(pool, count)), runs))
-    repeats = Counter(orders)
-    return [Victims(order, runs / len(repeats) / repeats[order], exact=True) for order in orders]
 
 
 def _picks_devices(fault: FaultSettings) -> bool:
