@@ -12,6 +12,7 @@ from topologies.network.regions import gateway_gain_db
 from topologies.network.roles import Roles
 from topologies.rules import specs as rules
 from topologies.spec.files.links import AsymmetricEdge
+from topologies.spec.graph import senders_to
 from topologies.spec.layout import Edge, Sample
 from topologies.spec.model import ChannelSettings, LinkSettings, Spec
 from topologies.spec.named_shapes import NetworkFile
@@ -107,18 +108,8 @@ def unheard_devices(network: Network, names: Roles, reached: Collection[str]) ->
     if not dead_hops:
         return
     neighbours = network.neighbours()
-    # Search backwards from the sinks, along the hops that deliver anything.
-    connected = set(names.sinks)
-    waiting = list(names.sinks)
-    while waiting:
-        target = waiting.pop()
-        senders = [
-            neighbour
-            for neighbour in neighbours[target]
-            if neighbour not in connected and (neighbour, target) not in dead_hops
-        ]
-        connected.update(senders)
-        waiting += senders
+    hops = [(a, b) for a in neighbours for b in neighbours[a] if (a, b) not in dead_hops]
+    connected = {sender for sink in names.sinks for sender in senders_to(hops, sink, leaves=())}
     unheard = [name for name in names.birdhouses if name in reached and name not in connected]
     if unheard:
         yield rules.NEVER_IN_RANGE("the measurements have no path towards the sink", subjects=unheard)
