@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from math import inf
 from pathlib import Path
-from typing import Protocol, TypeVar
+from typing import TypeVar
 
 import msgspec
 
@@ -24,19 +24,6 @@ RESULT = "result.json"
 PAGE = "replay.html"
 
 T = TypeVar("T")
-
-
-class Call(Protocol):
-    client: str
-    number: int
-    key: int
-
-
-class Fault(Protocol):
-    nodes: tuple[str, ...]
-    description: str
-    from_s: float
-    to_s: float
 
 
 class StageStory(Transcript, frozen=True, kw_only=True):
@@ -58,13 +45,13 @@ class StageStory(Transcript, frozen=True, kw_only=True):
         return _parsed(self.folder / PAGE, bytes.decode)
 
 
-class _Call(msgspec.Struct):
+class Call(msgspec.Struct):
     client: str
     number: int
     key: int
 
 
-class _Fault(msgspec.Struct):
+class Fault(msgspec.Struct):
     nodes: tuple[str, ...]
     description: str
     from_s: float
@@ -74,7 +61,7 @@ class _Fault(msgspec.Struct):
 class _Stage(msgspec.Struct):
     name: str
     duration_s: float = inf
-    faults: list[_Fault] = []
+    faults: list[Fault] = []
 
 
 class _Result(msgspec.Struct):
@@ -100,7 +87,7 @@ def read_stage(folder: Path, selection: Selection) -> StageStory:
     folder = folder.resolve() if folder.name in ("", "..") else folder
     # An interrupted test has no result, and so no list of faults.
     stage = next((each for each in _stages(folder.parent) if each.name == folder.name), _Stage(folder.name))
-    calls = _parsed(folder / CALLS, msgspec.json.Decoder(_Call).decode_lines)
+    calls = _parsed(folder / CALLS, msgspec.json.Decoder(Call).decode_lines)
     excerpt = Excerpt(selection, None, stage.duration_s, [fault.from_s for fault in stage.faults])
     read_recording(folder / message_log.FILE, calls, excerpt.offer)
     messages = excerpt.entries()

@@ -12,10 +12,12 @@ from math import cos, sin, tau
 from pathlib import Path
 from typing import Any
 
+import msgspec
+
 from topologies.replay.excerpt import ANCHORS_MAX, Excerpt
 from topologies.replay.model import Load, Selection, Transmission
 from topologies.replay.page import Scene, scene_page
-from topologies.replay.stages import fault_steps, read_recording
+from topologies.replay.stages import Call, Fault, fault_steps, read_recording
 from topologies.store_testing.evidence import words
 from topologies.store_testing.results import FaultSpan, StageResult
 from underlay.faults.state import NetworkState
@@ -39,6 +41,7 @@ def replay_page(stage: StageResult, nodes: tuple[str, ...], network: Network, lo
     pairs = [(a, b) for a, peers in network.neighbours().items() for b in sorted(peers) if a < b]
     # Any node may reply to any client. All those links would hide the ones between the nodes.
     pairs = [(a, b) for a, b in pairs if (a in nodes and b in nodes) or _link_name(a, b) in load.links]
+    steps = fault_steps(msgspec.convert(stage.faults, list[Fault], from_attributes=True), stage.duration_s)
     scene = Scene(
         duration=stage.duration_s,
         window=(0.0, stage.duration_s),
@@ -56,9 +59,7 @@ def replay_page(stage: StageResult, nodes: tuple[str, ...], network: Network, lo
             }
             for label, call in proof.items()
         ],
-        entries=sorted(
-            [*fault_steps(stage.faults, stage.duration_s), *messages], key=lambda entry: entry.t_s
-        ),
+        entries=sorted([*steps, *messages], key=lambda entry: entry.t_s),
         periods=excerpt.periods(),
         abridged=bool(omitted),
         is_store_test=True,
@@ -93,7 +94,7 @@ def _read(log: Path, stage: StageResult, excerpt: Excerpt) -> Load:
         load.links[_link_name(message.source, message.target)][interval] += message.size_bytes or 0
         return excerpt.offer(message)
 
-    read_recording(log, stage.calls, offer)
+    read_recording(log, msgspec.convert(stage.calls, list[Call], from_attributes=True), offer)
     return load
 
 
