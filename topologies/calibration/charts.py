@@ -17,8 +17,7 @@ from topologies.calibration.results import ReceiverResult
 from topologies.reporting.charts.canvas import abridged
 from topologies.reporting.charts.images import PAGE_INCHES, PRINT_DPI, image_bytes
 from topologies.reporting.charts.palette import GRID, INK, SERIES_COLOURS
-from underlay.errors import InputError
-from underlay.support.files import replacing
+from underlay.support.files import replacing, writing
 
 _STYLES = (
     ("measured", INK, "o", "solid"),
@@ -50,11 +49,8 @@ def write(figure: Figure, path: Path) -> None:
         axes.spines[["top", "right"]].set_visible(False)
         axes.grid(color=GRID, linewidth=0.5)
         axes.set_axisbelow(True)
-    try:
-        with replacing(path, durable=False) as partial:
-            partial.write_bytes(image_bytes(figure, path, salt="calibration", dpi=PRINT_DPI))
-    except OSError as error:
-        raise InputError(f"cannot be written: {error.strerror}", file=path) from error
+    with writing(path), replacing(path, durable=False) as partial:
+        partial.write_bytes(image_bytes(figure, path, salt="calibration", dpi=PRINT_DPI))
 
 
 def _kinds(receiver: ReceiverResult) -> tuple[Reception, ...]:

@@ -26,7 +26,7 @@ from topologies.running.comparison import Case
 from topologies.running.grid import RUNS_MAX, Point
 from topologies.spec.model import Spec
 from topologies.spec.options import PLAIN_LORAWAN
-from topologies.spec.reader import Override, errors_in_file, parse_spec, parse_toml, put
+from topologies.spec.reader import Override, dotted, errors_in_file, parse_spec, parse_toml, put
 from topologies.spec.tables.question import QuestionSettings
 from topologies.spec.validation.plain import refuse_plain
 from topologies.spec.validation.timing import TIMING_KEYS
@@ -404,7 +404,7 @@ def _overruled(
 
 def _variants_setting(key: str, variants: Mapping[str, Sequence[Override]]) -> list[str]:
     """The names of the choices or cases that set this key, or something that contains it."""
-    path = re.sub(r"\[(\d+)\]", r".\1", key) + "."
+    path = dotted(key) + "."
     names: list[str] = []
     for name, changes in variants.items():
         if any(path.startswith(f"{changed_key}.") for changed_key, _ in changes):

@@ -6,8 +6,9 @@ that help only together. The architectures advance in step, so that their runs s
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping
 from functools import partial
+from itertools import chain
 from typing import Any, NamedTuple
 
 from topologies.ranking.contenders import Criterion, RunRow
@@ -69,7 +70,9 @@ def choose(planner: Planner, say: OnMessage, workers: int | None) -> dict[str, C
     count = min(worker_count(workers), len(tunable) * planner.seeds)
     with Progress(say, planned, count) as progress, prompt_workers(count, progress.update) as pool:
         on_step = send_note if count > 1 else progress.update
-        baseline = [result.row for result in pool.map(partial(simulate_case, on_step), _all_cases(tunable))]
+        baseline = [
+            result.row for result in pool.map(partial(simulate_case, on_step), chain(*tunable.values()))
+        ]
         best = {name: [row for row in baseline if row.name == name] for name in tunable}
         steps = max(map(len, to_try.values()))
         for step in range(steps):
@@ -78,8 +81,8 @@ def choose(planner: Planner, say: OnMessage, workers: int | None) -> dict[str, C
             say(f"[{step + 1}/{steps}] {labels}")
             trials = {name: chosen[name].adding(configuration) for name, configuration in added.items()}
             cases, problems = _plan_trials(planner, trials)
-            results = list(pool.map(partial(_attempt, on_step), _all_cases(cases)))
-            for case, result in zip(_all_cases(cases), results, strict=True):
+            results = list(pool.map(partial(_attempt, on_step), chain(*cases.values())))
+            for case, result in zip(chain(*cases.values()), results, strict=True):
                 if isinstance(result, str):
                     problems.setdefault(case.experiment.name, result)
             for name, trial in trials.items():
@@ -94,11 +97,6 @@ def choose(planner: Planner, say: OnMessage, workers: int | None) -> dict[str, C
                     best[name] = rows
                     say(f"best so far for {name}: {arguments_of(trial.settings)}")
     return chosen
-
-
-def _all_cases(cases: Mapping[str, Sequence[Case]]) -> Iterator[Case]:
-    for of_architecture in cases.values():
-        yield from of_architecture
 
 
 def _plan_trials(
