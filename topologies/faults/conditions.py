@@ -91,7 +91,7 @@ class Watch:
     run: WatchedRun
     devices: Collection[str]
     from_s: float
-    fire: Callable[[str | None, str], None]
+    fire: Callable[[str | None, str], object]
     """Triggers the table's fault. The arguments are the device concerned and the reason."""
 
 

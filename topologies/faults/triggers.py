@@ -74,14 +74,14 @@ def _watch(experiment: Watched, run: WatchedRun) -> Readers:
         devices = dict.fromkeys(source.watched)
         trigger = _Trigger(schedule, source, run)
         if isinstance(table, Cascade):
-            watch = Watch(experiment, run, devices, from_s=0.0, fire=trigger.fire)
+            watch = Watch(experiment, run, devices, from_s=0.0, fire=trigger.begin)
             if table.charge_ratio:
                 in_cascades.update(devices)
                 handlers = BatteryWatch(table.charge_ratio, watch).handlers()
             else:
                 handlers = LoadWatch(table, watch, source.rng, trigger.begin).handlers()
         elif isinstance(table, FaultSettings) and table.when is not None:
-            watch = Watch(experiment, run, devices, from_s=table.at_s or 0.0, fire=trigger.fire)
+            watch = Watch(experiment, run, devices, from_s=table.at_s or 0.0, fire=trigger.begin)
             handlers = handlers_of(table.when, watch)
         else:
             continue
@@ -108,9 +108,6 @@ class _Trigger:
 
         Firings until then are ignored, so that a condition that stays true does not use up `times`.
         """
-
-    def fire(self, device: str | None, reason: str) -> None:
-        self.begin(device, reason)
 
     def begin(self, device: str | None, reason: str) -> tuple[int, ...]:
         """Schedule the table's faults and those that follow them. Returns the numbers of the table's own."""

@@ -121,7 +121,10 @@ def plan_comparison(
     source = spec if isinstance(spec, SpecSource) else source_of(spec, architectures)
     path = source.file
     names = source.architectures
-    _check_distinct("--architecture", names)
+    for index, name in enumerate(names):
+        if name in names[:index]:
+            problem = f"an architecture is given twice: {name!r}"
+            raise InputError(problem, key="--architecture", hint="name each once")
     if len(settings.get("seed", ())) > 1 and seeds > 1:
         hint = "give the first seed with --seed, and their number with --seeds"
         raise InputError("a sweep of seed cannot be combined with --seeds", key="--set", hint=hint)
@@ -365,12 +368,6 @@ def _with_busiest(case: Case, partial: Path, before: Iterable[CaseRecord]) -> Ca
         if record.killed == () and (record.seed, record.settings) == (case.spec.seed, case.settings)
     ]
     return case.targeting(map(bytes_sent, baselines))
-
-
-def _check_distinct(option: str, names: Sequence[str]) -> None:
-    for index, name in enumerate(names):
-        if name in names[:index]:
-            raise InputError(f"an architecture is given twice: {name!r}", key=option, hint="name each once")
 
 
 def write_reports(

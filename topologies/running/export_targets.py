@@ -40,17 +40,13 @@ def check_target(target: Path, also: Collection[str] = ()) -> None:
         is_among_results = any(_has_results(folder) for folder in path.parents)
         # Among results, the reserved names are refused even if no such file exists yet.
         is_reserved = is_among_results and path.name in (*_READ_IF_PRESENT, *also)
-        if not is_reserved and _is_replaceable(path):
+        if not is_reserved and (not path.is_file() or _is_export(path)):
             return
         if is_among_results:
             problem = "belongs to the results in its folder, which are never overwritten"
             raise InputError(problem, file=target, hint="choose another file with --out")
         problem = "exists, and is not an earlier report or replay"
         raise InputError(problem, file=target, hint="choose another file with --out, or remove it")
-
-
-def _is_replaceable(path: Path) -> bool:
-    return not path.is_file() or _is_export(path)
 
 
 def _has_results(folder: Path) -> bool:

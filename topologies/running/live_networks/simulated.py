@@ -194,10 +194,6 @@ def _stopping_on_signals(stop: Callable[[], None]) -> Iterator[None]:
     """Let the first signal call `stop`. The HTTP server would swallow a KeyboardInterrupt in a request."""
     previous: dict[int, Any] = {}
 
-    def restore() -> None:
-        for number, handler in previous.items():
-            signal.signal(number, handler)
-
     def on_signal(*_: object) -> None:
         stop()
         for number in previous:  # A second signal also ends a node that never returns.
@@ -211,4 +207,5 @@ def _stopping_on_signals(stop: Callable[[], None]) -> Iterator[None]:
     try:
         yield
     finally:
-        restore()
+        for number, handler in previous.items():
+            signal.signal(number, handler)

@@ -26,8 +26,8 @@ from topologies.spec.model import Spec
 from topologies.spec.network_copy import with_network_copy
 from topologies.spec.reader import parse_spec, to_toml
 from topologies.spec.tables.faults import FaultSettings
+from topologies.studies.campaigns.folder import Shrunk
 from topologies.studies.campaigns.journal import PROBES, Journal
-from topologies.studies.campaigns.results import Shrunk
 from topologies.studies.campaigns.shrinking import Schedule, shrink
 from topologies.studies.campaigns.trial import Outcome, Trial, planned_schedule
 from underlay.errors import InputError

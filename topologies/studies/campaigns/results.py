@@ -9,11 +9,9 @@ from topologies.notebook_view import Chart, Displayed, View, data_frame, locatio
 from topologies.reporting.notebook import sweep_chart
 from topologies.results import plot_sweep
 from topologies.studies.campaigns import wording
-from topologies.studies.campaigns.folder import CampaignFolder, Cell, Lead, Shrunk
+from topologies.studies.campaigns.folder import CampaignFolder
 from underlay.diagnostics import Diagnostic, visible
 from underlay.errors import InputError
-
-__all__ = ["Campaign", "Cell", "Lead", "Shrunk"]
 
 
 class Campaign(CampaignFolder, Displayed):

@@ -10,7 +10,8 @@ from topologies.reporting.charts.canvas import label_margin_px, share_chart
 from topologies.reporting.charts.palette import MUTED, Palette
 from topologies.reporting.html.templates import render_page
 from topologies.studies.lifetime import wording
-from topologies.studies.lifetime.results import LifetimeStudy, Outlook
+from topologies.studies.lifetime.records import Outlook
+from topologies.studies.lifetime.results import LifetimeStudy
 from topologies.studies.lifetime.table import main_rows, trust_rows, upkeep_rows, without_dashes
 from underlay.diagnostics import visible
 

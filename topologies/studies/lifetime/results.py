@@ -8,11 +8,9 @@ import msgspec
 
 from topologies.notebook_view import Displayed, View, location_note
 from topologies.studies.lifetime import table, wording
-from topologies.studies.lifetime.records import Lead, Outlook, StateCheck, StudyRecord
+from topologies.studies.lifetime.records import StudyRecord
 from underlay.diagnostics import grouped
 from underlay.errors import InputError
-
-__all__ = ["Lead", "LifetimeStudy", "Outlook", "StateCheck"]
 
 
 class LifetimeStudy(Displayed, StudyRecord, frozen=True, kw_only=True):
