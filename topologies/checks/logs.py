@@ -40,7 +40,8 @@ def omitted_rows(experiment: Experiment) -> Iterator[Diagnostic]:
         copies = Counter(cameras[n].values())
         if twins := [device for device, camera in cameras[n].items() if copies[camera] > 1]:
             message = "several devices replay one camera of the log, so their bursts coincide"
-            yield rules.SERIES_REPEATED(message, key=key, subjects=twins)
+            hint = 'If a column names the cameras, set columns = { device = "HEADING" }.'
+            yield rules.LOG_REPEATED(message, hint if len(log.rows) == 1 else "", key=key, subjects=twins)
         start_s, stop_s = spec.counted_s
         origin_s = span_s(logs)[0] - start_s
         rows = [(device, t_s - origin_s) for device in cameras[n] for t_s, _ in log.rows[cameras[n][device]]]

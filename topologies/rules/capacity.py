@@ -43,5 +43,6 @@ SERIES_TRUNCATED = Rule("series-truncated", "note", "The run ends before a repla
 SERIES_REPEATED = Rule("series-repeated", "note", "A replayed series repeats, or several devices send it.")
 SERIES_DRIFT = Rule("series-drift", "note", "Replayed times move away from each other or from run time.")
 LOG_TRUNCATED = Rule("log-truncated", "warning", "Some rows of a sensor's log are outside the run.")
+LOG_REPEATED = Rule("log-repeated", "warning", "Several devices replay the same camera of a log.")
 BURST_EXCEEDS_QUEUE = Rule("burst-exceeds-queue", "warning", "A burst of a log overfills a device's queue.")
 FILES_NOT_WRITTEN = Rule("files-not-written", "warning", "A simulated gateway destination writes no files.")

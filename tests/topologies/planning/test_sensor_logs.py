@@ -77,7 +77,7 @@ def test_assigns_cameras_by_name_and_reports_spare_and_shared_ones(tmp_path):
     write(tmp_path, [(0, "cam2", 2), (1, "oak", 1)])
     three = plan(tmp_path, cameras=3)
     assert [sent(three, f"cam{n}") for n in (1, 2, 3)] == [[(1, 1)], [(0, 2)], [(1, 1)]]
-    assert list(messages(three)) == ["series-repeated"]
+    assert list(messages(three)) == ["log-repeated"]
     assert list(messages(plan(tmp_path))) == ["series-unused"]
 
 
