@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+import inspect
 import os
 import shlex
 import sys
@@ -138,6 +139,26 @@ WorkersOption = Annotated[
         rich_help_panel=EXECUTION,
     ),
 ]
+
+
+def with_flags_for(
+    name: str, command: Callable[..., None], flags: list[inspect.Parameter], build: Callable[..., object]
+) -> Callable[..., None]:
+    """Replace a command's parameter by several flags. `build` makes its value from theirs."""
+
+    @functools.wraps(command)
+    def with_flags(**arguments: object) -> None:
+        arguments[name] = build(**{flag.name: arguments.pop(flag.name) for flag in flags})
+        command(**arguments)
+
+    # Typer reads the options from a function's signature, so the wrapper gets one that has the flags.
+    parameters: list[inspect.Parameter] = []
+    for parameter in inspect.signature(command, eval_str=True).parameters.values():
+        parameters += flags if parameter.name == name else [parameter]
+    parameters = [parameter.replace(kind=parameter.KEYWORD_ONLY) for parameter in parameters]
+    vars(with_flags)["__signature__"] = inspect.Signature(parameters)
+    with_flags.__annotations__ = {parameter.name: parameter.annotation for parameter in parameters}
+    return with_flags
 
 
 def log(text: str) -> None:

@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+import inspect
 import re
 import stat
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from birdhouse.cli.options import CONNECTION
+from birdhouse.cli.options import CONNECTION, with_flags_for
 from underlay.diagnostics import report
 from underlay.errors import InputError
 from underlay.kernel.system import POSIX
@@ -82,6 +84,46 @@ TokenFileOption = Annotated[
         rich_help_panel=CONNECTION,
     ),
 ]
+
+
+@dataclass(frozen=True)
+class GatewayOptions:
+    """The options that select a store."""
+
+    directory: DirOption = None
+    at: AtOption = ""
+    token: TokenOption = ""
+    token_file: TokenFileOption = None
+    ca: CaOption = None
+
+    def client(self, *, read_only: bool = False) -> ApiClient:
+        from underlay.security.credentials import Role
+
+        role = Role.READ if read_only else Role.ADMIN
+        return api_client(self.at, self.directory, self.token, self.token_file, self.ca, role)
+
+    def flags(self) -> list[str]:
+        """The options as command-line arguments. The token is omitted, because they will be printed."""
+        values = {"--dir": self.directory, "--at": self.at, "--token-file": self.token_file, "--ca": self.ca}
+        arguments: list[str] = []
+        for flag, value in values.items():
+            if value:
+                arguments += [flag, str(value)]
+        return arguments
+
+
+@dataclass(frozen=True)
+class JobGatewayOptions(GatewayOptions):
+    """The same for `birdhouse job`, whose `--at` declares another default."""
+
+    at: AtOption = DEFAULT_URL
+
+
+def with_gateway(command: Callable[..., None]) -> Callable[..., None]:
+    """Replace a command's parameter `gateway` by one flag for each field of its class."""
+    options = inspect.signature(command, eval_str=True).parameters["gateway"].annotation
+    flags = inspect.signature(options, eval_str=True).parameters
+    return with_flags_for("gateway", command, list(flags.values()), options)
 
 
 def api_client(

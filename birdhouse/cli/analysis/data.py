@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Callable
-from functools import wraps
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -12,7 +11,7 @@ import typer
 
 from birdhouse.cli.diagnostics import with_diagnostics
 from birdhouse.cli.group import Commands
-from birdhouse.cli.options import JsonOption, log
+from birdhouse.cli.options import JsonOption, log, with_flags_for
 from gateway.tables.options import TableOptions
 
 app = typer.Typer(
@@ -51,26 +50,7 @@ _PANEL = "Reading tables (detected unless given)"
 
 def with_table_options(command: Callable[..., None]) -> Callable[..., None]:
     """Replace a command's parameter `table` by one flag for each of the `TableOptions`."""
-
-    @wraps(command)
-    def with_flags(**arguments: Any) -> None:
-        set_flags: dict[str, Any] = {}
-        for name in _FLAGS:
-            value = arguments.pop(name, None)
-            if value is not None:
-                set_flags[name] = value
-        # These three are repeatable, and each occurrence may be a comma-separated list.
-        set_flags["columns"] = ",".join(set_flags.get("columns", ()))
-        for name in ("missing", "not_missing"):
-            words: list[str] = []
-            for occurrence in set_flags.get(name, ()):
-                words += [word.strip() for word in occurrence.split(",")]
-            set_flags[name] = tuple(words)
-        command(**arguments, table=TableOptions(**set_flags))
-
-    # Typer reads the options from a function's signature, so the wrapper gets one that has the flags.
-    original_parameters = inspect.signature(command, eval_str=True).parameters
-    parameters = [parameter for parameter in original_parameters.values() if parameter.name != "table"]
+    parameters = []
     for name, (value_type, metavar, help_text) in _FLAGS.items():
         option = typer.Option(
             None, f"--{name.replace('_', '-')}", metavar=metavar, help=help_text, rich_help_panel=_PANEL
@@ -80,9 +60,19 @@ def with_table_options(command: Callable[..., None]) -> Callable[..., None]:
                 name, inspect.Parameter.KEYWORD_ONLY, default=option, annotation=value_type | None
             )
         )
-    with_flags.__signature__ = inspect.Signature(parameters)  # type: ignore[attr-defined]
-    with_flags.__annotations__ = {parameter.name: parameter.annotation for parameter in parameters}
-    return with_flags
+    return with_flags_for("table", command, parameters, _table_options)
+
+
+def _table_options(**flags: Any) -> TableOptions:
+    set_flags = {name: value for name, value in flags.items() if value is not None}
+    # These three are repeatable, and each occurrence may be a comma-separated list.
+    set_flags["columns"] = ",".join(set_flags.get("columns", ()))
+    for name in ("missing", "not_missing"):
+        words: list[str] = []
+        for occurrence in set_flags.get(name, ()):
+            words += [word.strip() for word in occurrence.split(",")]
+        set_flags[name] = tuple(words)
+    return TableOptions(**set_flags)
 
 
 @app.command()

@@ -17,18 +17,9 @@ from birdhouse.cli.diagnostics import with_diagnostics
 from birdhouse.cli.group import Commands
 from birdhouse.cli.options import EXECUTION, OUTPUT, BadRowsOption, JsonOption
 from birdhouse.cli.startup import loading
-from birdhouse.cli.tokens import (
-    DEFAULT_URL,
-    AtOption,
-    CaOption,
-    DirOption,
-    TokenFileOption,
-    TokenOption,
-    api_client,
-)
+from birdhouse.cli.tokens import JobGatewayOptions, with_gateway
 from gateway.tables.options import TableOptions, flags_of
 from underlay.diagnostics import report
-from underlay.security.credentials import Role
 
 _NO_GATEWAY = ""
 ROOT_NOTE = (
@@ -119,6 +110,7 @@ TruthOption = Annotated[
 @app.command(cls=SeveralInputs, epilog=ROOT_NOTE)
 @with_diagnostics
 @with_table_options
+@with_gateway
 def run(
     job: JobArgument,
     settings: SetOption = None,
@@ -132,11 +124,8 @@ def run(
     inputs: InputOption = None,
     since: SinceOption = None,
     until: UntilOption = None,
-    directory: DirOption = None,
-    at: AtOption = DEFAULT_URL,
-    token: TokenOption = "",
-    token_file: TokenFileOption = None,
-    ca: CaOption = None,
+    *,
+    gateway: JobGatewayOptions,
     workers: Annotated[
         int,
         typer.Option(
@@ -157,7 +146,6 @@ def run(
     rows: RowsOption = 40,
     truth: TruthOption = False,
     bad_rows_max: BadRowsOption = None,
-    *,
     table: TableOptions,
 ) -> None:
     """Run a job and print its result.
@@ -178,7 +166,7 @@ def run(
     job_plots.check_plot(plot, plot_column, plot_unit)
     parameters = _parameters(settings, since=since, until=until, **{BAD_ROWS_PARAMETER: bad_rows_max})
     if job == "percentiles":
-        places = [*(("input", path) for path in inputs or []), ("dir", directory), ("at", at)]
+        places = [*(("input", path) for path in inputs or []), ("dir", gateway.directory), ("at", gateway.at)]
         flags = [f"--{flag}={place}" for flag, place in places if place]
         check_percentile(parameters, [*flags, *flags_of(table)])
     names = inputs or []
@@ -196,7 +184,7 @@ def run(
         elif executor is None:
             executor = Executor.dask if scheduler else Executor.local
         on_gateway = executor is Executor.birdhouse
-        api = api_client(at, directory, token, token_file, ca, Role.ADMIN) if on_gateway else _NO_GATEWAY
+        api = gateway.client() if on_gateway else _NO_GATEWAY
         show_progress = bool(api) and sys.stderr.isatty()
         stages = nullcontext() if api else showing_stages()
         with live_progress(quiet=not show_progress) as on_progress, stages:
@@ -234,6 +222,7 @@ class _SqlCommand(SeveralInputs):
 @app.command(cls=_SqlCommand)
 @with_diagnostics
 @with_table_options
+@with_gateway
 def sql(
     query: Annotated[str, typer.Argument(metavar="QUERY", help="A SELECT statement in DuckDB's dialect.")],
     inputs: InputOption = None,
@@ -248,11 +237,8 @@ def sql(
     ] = None,
     since: SinceOption = None,
     until: UntilOption = None,
-    directory: DirOption = None,
-    at: AtOption = DEFAULT_URL,
-    token: TokenOption = "",
-    token_file: TokenFileOption = None,
-    ca: CaOption = None,
+    *,
+    gateway: JobGatewayOptions,
     form: FormatOption = Format.table,
     out: OutOption = None,
     plot: PlotOption = None,
@@ -261,7 +247,6 @@ def sql(
     rows: RowsOption = 40,
     truth: TruthOption = False,
     bad_rows_max: BadRowsOption = None,
-    *,
     table: TableOptions,
 ) -> None:
     """Query files, or a snapshot of the store, with SQL.
@@ -289,7 +274,7 @@ def sql(
         job_outputs.check_output(out, form.value, [*paths, *job_sql.files_of_query(query)])
         job_plots.check_plot(plot, plot_column, plot_unit)
         is_local = paths or truth or not job_sql.needs_data(query)
-        api = _NO_GATEWAY if is_local else api_client(at, directory, token, token_file, ca, Role.ADMIN)
+        api = _NO_GATEWAY if is_local else gateway.client()
         run_query = partial(
             job_sql.run_sql,
             query,
@@ -313,40 +298,27 @@ def sql(
 
 @app.command("list")
 @with_diagnostics
-def list_(
-    directory: DirOption = None,
-    at: AtOption = DEFAULT_URL,
-    token: TokenOption = "",
-    token_file: TokenFileOption = None,
-    ca: CaOption = None,
-    as_json: JsonOption = False,
-) -> None:
+@with_gateway
+def list_(gateway: JobGatewayOptions, as_json: JsonOption = False) -> None:
     """List a gateway's jobs and the ready-made jobs."""
     from birdhouse.cli.analysis.job_tables import print_jobs
     from gateway.mapreduce.api import job_runs
 
-    api = api_client(at, directory, token, token_file, ca, Role.ADMIN)
+    api = gateway.client()
     # Looking up the ready-made jobs needs no gateway. Scripts always learn that none answered.
-    expected = as_json or directory is not None or bool(at)
+    expected = as_json or gateway.directory is not None or bool(gateway.at)
     print_jobs(job_runs.list_jobs(api, expected=expected), as_json=as_json)
 
 
 @app.command()
 @with_diagnostics
-def status(
-    id_: IdArgument,
-    directory: DirOption = None,
-    at: AtOption = DEFAULT_URL,
-    token: TokenOption = "",
-    token_file: TokenFileOption = None,
-    ca: CaOption = None,
-    as_json: JsonOption = False,
-) -> None:
+@with_gateway
+def status(id_: IdArgument, gateway: JobGatewayOptions, as_json: JsonOption = False) -> None:
     """Show the state of a job and its tasks."""
     from birdhouse.cli.analysis.job_tables import print_state
     from gateway.mapreduce.api import job_runs
 
-    api = api_client(at, directory, token, token_file, ca, Role.ADMIN)
+    api = gateway.client()
     client = job_runs.gateway(api)
     state = client.job(id_)
     report(client.diagnostics(state))
@@ -355,13 +327,10 @@ def status(
 
 @app.command()
 @with_diagnostics
+@with_gateway
 def result(
     id_: IdArgument,
-    directory: DirOption = None,
-    at: AtOption = DEFAULT_URL,
-    token: TokenOption = "",
-    token_file: TokenFileOption = None,
-    ca: CaOption = None,
+    gateway: JobGatewayOptions,
     form: FormatOption = Format.table,
     out: OutOption = None,
     rows: RowsOption = 40,
@@ -371,24 +340,18 @@ def result(
     from gateway.mapreduce.api import job_outputs, job_runs
 
     job_outputs.check_output(out, form.value)
-    api = api_client(at, directory, token, token_file, ca, Role.ADMIN)
+    api = gateway.client()
     output(job_runs.fetch_result(id_, api), form, out, rows)
 
 
 @app.command()
 @with_diagnostics
-def cancel(
-    id_: IdArgument,
-    directory: DirOption = None,
-    at: AtOption = DEFAULT_URL,
-    token: TokenOption = "",
-    token_file: TokenFileOption = None,
-    ca: CaOption = None,
-) -> None:
+@with_gateway
+def cancel(id_: IdArgument, gateway: JobGatewayOptions) -> None:
     """Stop a job and discard its partial result."""
     from gateway.mapreduce.api import job_runs
 
-    api = api_client(at, directory, token, token_file, ca, Role.ADMIN)
+    api = gateway.client()
     state = job_runs.gateway(api).cancel(id_)
     print(f"job {state.id} is {state.state}")
 
@@ -396,19 +359,16 @@ def cancel(
 @app.command(cls=SeveralInputs)
 @with_diagnostics
 @with_table_options
+@with_gateway
 def explain(
     job: JobArgument,
     settings: SetOption = None,
     inputs: InputOption = None,
     since: SinceOption = None,
     until: UntilOption = None,
-    directory: DirOption = None,
-    at: AtOption = DEFAULT_URL,
-    token: TokenOption = "",
-    token_file: TokenFileOption = None,
-    ca: CaOption = None,
-    as_json: JsonOption = False,
     *,
+    gateway: JobGatewayOptions,
+    as_json: JsonOption = False,
     table: TableOptions,
 ) -> None:
     """Show a job's plan: its splits, their readers and the data sent over the network."""
@@ -418,7 +378,7 @@ def explain(
 
     parameters = with_run_names(_parameters(settings, since=since, until=until), inputs or [])
     source = job_runs.source_of(job, parameters, table, reads_files=bool(inputs))
-    api = _NO_GATEWAY if inputs else api_client(at, directory, token, token_file, ca, Role.ADMIN)
+    api = _NO_GATEWAY if inputs else gateway.client()
     with with_run_exported(inputs or []) as files:
         plan = job_plans.explain_job(source, files, api)
     print_plan(plan, as_json=as_json)

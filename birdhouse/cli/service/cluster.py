@@ -11,8 +11,8 @@ import typer
 from birdhouse.cli.diagnostics import with_diagnostics
 from birdhouse.cli.group import Commands
 from birdhouse.cli.options import log
-from birdhouse.cli.service.importing import GatewayOptions, with_gateway
 from birdhouse.cli.sudo import owned_by_caller
+from birdhouse.cli.tokens import GatewayOptions, with_gateway
 from underlay.errors import InputError
 from underlay.wording import counted
 

@@ -11,8 +11,8 @@ import typer
 
 from birdhouse.cli.group import Commands
 from birdhouse.cli.options import JsonOption
-from birdhouse.cli.service.importing import GatewayOptions, with_gateway
 from birdhouse.cli.startup import loading
+from birdhouse.cli.tokens import GatewayOptions, with_gateway
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -2,14 +2,11 @@
 
 from __future__ import annotations
 
-import inspect
 import sys
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
-from functools import wraps
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
@@ -18,64 +15,21 @@ from birdhouse.cli.diagnostics import print_json_result, print_notes, with_diagn
 from birdhouse.cli.group import Commands
 from birdhouse.cli.options import BadRowsOption, JsonOption
 from birdhouse.cli.startup import loading
-from birdhouse.cli.tokens import AtOption, CaOption, DirOption, TokenFileOption, TokenOption, api_client
+from birdhouse.cli.tokens import (
+    GatewayOptions,
+    with_gateway,
+)
 from gateway.tables.options import TableOptions
 from underlay.diagnostics import Diagnostic
 from underlay.wording import abridged_list, counted
 
 if TYPE_CHECKING:
-    from gateway.api_client import ApiClient
     from gateway.imports.client.results import ImportResult, OnProgress, Progress
     from gateway.storage.import_records.catalogue import ImportEntry
 
 LOG_INTERVAL_S = 10.0
 
 app = typer.Typer(name="imports", cls=Commands, help="List and undo imports.", no_args_is_help=True)
-
-
-@dataclass(frozen=True)
-class GatewayOptions:
-    """The options that select a store."""
-
-    directory: DirOption = None
-    at: AtOption = ""
-    token: TokenOption = ""
-    token_file: TokenFileOption = None
-    ca: CaOption = None
-
-    def client(self, *, read_only: bool = False) -> ApiClient:
-        from underlay.security.credentials import Role
-
-        role = Role.READ if read_only else Role.ADMIN
-        return api_client(self.at, self.directory, self.token, self.token_file, self.ca, role)
-
-    def flags(self) -> list[str]:
-        """The options as command-line arguments. The token is omitted, because they will be printed."""
-        values = {"--dir": self.directory, "--at": self.at, "--token-file": self.token_file, "--ca": self.ca}
-        arguments: list[str] = []
-        for flag, value in values.items():
-            if value:
-                arguments += [flag, str(value)]
-        return arguments
-
-
-def with_gateway(command: Callable[..., None]) -> Callable[..., None]:
-    """Replace a command's parameter `gateway` by one flag for each of its fields."""
-    flags = inspect.signature(GatewayOptions, eval_str=True).parameters
-
-    @wraps(command)
-    def with_flags(**arguments: Any) -> None:
-        gateway = GatewayOptions(**{name: arguments.pop(name) for name in flags})
-        command(**arguments, gateway=gateway)
-
-    parameters: list[inspect.Parameter] = []
-    for parameter in inspect.signature(command, eval_str=True).parameters.values():
-        if parameter.name == "gateway":
-            parameters.extend(flags.values())
-        else:
-            parameters.append(parameter)
-    vars(with_flags)["__signature__"] = inspect.Signature(parameters)
-    return with_flags
 
 
 @with_diagnostics

@@ -13,9 +13,10 @@ import typer
 
 from birdhouse.cli.diagnostics import with_diagnostics
 from birdhouse.cli.options import log
-from birdhouse.cli.service.importing import GatewayOptions, showing_progress, with_gateway
+from birdhouse.cli.service.importing import showing_progress
 from birdhouse.cli.startup import loading
 from birdhouse.cli.sudo import owned_by_caller
+from birdhouse.cli.tokens import GatewayOptions, with_gateway
 from underlay.errors import InputError, RunFailed, unknown
 from underlay.wording import counted
 
