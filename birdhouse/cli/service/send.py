@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import os
-import sys
 from contextlib import closing
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
-from birdhouse.cli.options import CONNECTION
+from birdhouse.cli.options import CONNECTION, log
 from birdhouse.cli.service.importing import showing_status
 from birdhouse.cli.startup import loading
 from birdhouse.cli.tokens import DEFAULT_URL, CaOption, DirOption, TokenFileOption, TokenOption, api_client
@@ -75,8 +74,8 @@ def send(
     # The last comes first, because a script may override an option by repeating it.
     *fallbacks, last = at or [""]
     client = api_client(last, directory, token, token_file, ca, Role.ADMIN, fallbacks if last else ())
-    with closing(Uplink(client, device, _log)) as uplink, showing_status() as show:
-        tally = Tally(_log, show)
+    with closing(Uplink(client, device, log)) as uplink, showing_status() as show:
+        tally = Tally(log, show)
         if has_readings:
             # Python aborts at exit if a thread still reads `sys.stdin` itself.
             lines = os.fdopen(0, "rb", closefd=False)
@@ -88,7 +87,7 @@ def send(
             FolderSender(folder, uplink, tally, zone=zone, again=again).send_all()
     print(tally, flush=True)
     for note in tally.notes:
-        _log(note)
+        log(note)
     if tally.refused:
         raise typer.Exit(1)
 
@@ -96,7 +95,3 @@ def send(
 def _default_queue(device: str) -> Path:
     state = os.environ.get("XDG_STATE_HOME") or os.path.expanduser("~/.local/state")
     return Path(state, "birdhouse", f"{device}.queue")
-
-
-def _log(text: str) -> None:
-    print(f"birdhouse: {text}", file=sys.stderr, flush=True)

@@ -1,4 +1,4 @@
 """The commands of `birdhouse kv`. Start with `kv`, which prints `kv_tables`.
 
-`kv_check` is `kv check`. `kv_test` is `kv test`, and prints `kv_test_output`.
+`kv_check` is `kv check`. `kv_test` is `kv test`.
 """

@@ -93,10 +93,10 @@ def check_store(
 
     Exit codes: 0 passed, 3 violation, 4 no progress, 5 program error, 6 undecided.
     """
-    from birdhouse.cli.store.kv_test_output import print_result
     from topologies.running.folders import hand_over, new_folder
     from topologies.running.interrupts import keeping, uninterrupted
-    from topologies.store_testing.evidence.folder import write_evidence, write_stage
+    from topologies.store_testing.evidence.folder import result_json, write_evidence, write_stage
+    from topologies.store_testing.evidence.terminal import describe
     from topologies.store_testing.results import EXIT_CODES, StageResult
     from topologies.store_testing.runner import run_stages
     from topologies.store_testing.settings import Settings
@@ -136,5 +136,5 @@ def check_store(
     with uninterrupted():  # No command can write these files later.
         write_evidence(result, plans, folder)
         hand_over(folder)
-    print_result(result, folder, as_json)
+    typer.echo(result_json(result, folder) if as_json else describe(result, folder))
     raise typer.Exit(EXIT_CODES[result.verdict])
