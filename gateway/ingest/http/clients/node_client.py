@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Coroutine, Sequence
-from typing import Any
+from typing import Any, Concatenate, ParamSpec
 
 from edge.observation import Observation
 from edge.sink import SAMPLE_BYTES_MAX, Unreadable
 from gateway.delivery.confirmation import WAIT_S_MAX
-from gateway.devices.tokens import TokenAction, TokenRequest
 from gateway.messages import (
     Answer,
     AnyQuestion,
@@ -19,7 +18,6 @@ from gateway.messages import (
     Judged,
     Offered,
     OfferedLetter,
-    RefreshLatest,
     Refused,
     StoredRange,
     Subject,
@@ -27,14 +25,11 @@ from gateway.messages import (
     Withdrawn,
 )
 from gateway.observations.returns import timed_readings
-from gateway.storage.deletion.messages import DeletionRequest, DeletionStep
 from gateway.storage.import_records.catalogue import Action, CatalogueRequest
-from gateway.storage.import_records.readings import AskBudgets, Import, Readings
-from gateway.storage.picture_search import Search, SearchRequest
-from gateway.storage.receipts import Offer, ReceiptRequest
-from gateway.storage.retention.holds import LimitsRequest
 from underlay.kernel.dilation import unix_s
 from underlay.messages import Message
+
+P = ParamSpec("P")
 
 TIMEOUT_S = 15.0
 """Longer than the node's own timeouts, so that its more specific error arrives first."""
@@ -148,57 +143,23 @@ class NodeClient(RequestTracker):
         reply: Judged = await self._request(lambda number: OfferedLetter(number, report), transfers=True)
         return reply.decisions
 
-    async def store(
-        self, readings: Readings, *, measure: bool, compare: bool, import_id: str, replaces: bool
+    async def call(
+        self, request: Callable[Concatenate[int, P], Message], *fields: P.args, **named: P.kwargs
     ) -> Any:
-        """Return the answer to an `Import`. Raises NodeError."""
-        answer: Answer = await self._request(
-            lambda number: Import(number, readings, measure, import_id, compare, replaces), transfers=True
-        )
+        """Send a request with these fields after its token, and return the answer. Raises NodeError."""
+        answer: Answer = await self._request(lambda number: request(number, *fields, **named))
+        return answer.body
+
+    async def transfer(
+        self, request: Callable[Concatenate[int, P], Message], *fields: P.args, **named: P.kwargs
+    ) -> Any:
+        """Like `call`, but wait for `TRANSFER_TIMEOUT_S`."""
+        answer: Answer = await self._request(lambda number: request(number, *fields, **named), transfers=True)
         return answer.body
 
     async def catalogue(self, action: Action, import_id: str = "", description: bytes = b"") -> Any:
         """Return the answer to a `CatalogueRequest`. Raises NodeError."""
-        answer: Answer = await self._request(
-            lambda number: CatalogueRequest(number, action, import_id, description), transfers=True
-        )
-        return answer.body
-
-    async def device_tokens(self, action: TokenAction, device: str = "", token_hash: str = "") -> Any:
-        """Return the answer to a `TokenRequest`. Raises NodeError."""
-        answer: Answer = await self._request(lambda number: TokenRequest(number, action, device, token_hash))
-        return answer.body
-
-    async def receipts(self, device: str, offers: list[Offer]) -> Any:
-        """Return the answer to a `ReceiptRequest`. Raises NodeError."""
-        answer: Answer = await self._request(lambda number: ReceiptRequest(number, device, offers))
-        return answer.body
-
-    async def search(self, device: str, step: Search) -> Any:
-        """Return the answer to a `SearchRequest`. Raises NodeError."""
-        answer: Answer = await self._request(
-            lambda number: SearchRequest(number, device, step), transfers=True
-        )
-        return answer.body
-
-    async def deletion(self, step: DeletionStep) -> Any:
-        """Return the answer to a `DeletionRequest`. Raises NodeError."""
-        answer: Answer = await self._request(lambda number: DeletionRequest(number, step), transfers=True)
-        return answer.body
-
-    async def refresh_latest(self) -> None:
-        """Wait until the node has searched the store for latest values."""
-        await self._request(RefreshLatest, transfers=True)
-
-    async def budgets(self) -> Any:
-        """Return the answer to `AskBudgets`. Raises NodeError."""
-        answer: Answer = await self._request(AskBudgets)
-        return answer.body
-
-    async def limits(self, confirmed_code: str = "") -> Any:
-        """Return the answer to a `LimitsRequest`."""
-        answer: Answer = await self._request(lambda number: LimitsRequest(number, confirmed_code))
-        return answer.body
+        return await self.transfer(CatalogueRequest, action, import_id, description)
 
     async def ask(self, question: AnyQuestion, *, alone: bool = False) -> Any:
         """Return the query's result, merged across peer gateways unless `alone`. Raises NodeError."""

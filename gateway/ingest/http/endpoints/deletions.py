@@ -14,6 +14,7 @@ from gateway.storage.deletion.messages import (
     DIGEST_BYTES,
     ROUTE,
     Completion,
+    DeletionRequest,
     DeletionStep,
     PreviewPart,
     Selection,
@@ -30,7 +31,7 @@ def add_deletions(app: FastAPI, node: NodeClient, bodies: BodyReader) -> None:
             except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
                 raise Problem(400, f"not a {step_type.__name__}: {error}") from error
         _validate(step)
-        return json_response(await node.deletion(step))
+        return json_response(await node.transfer(DeletionRequest, step))
 
     @app.post(f"{ROUTE}/preview")
     async def preview_deletion(request: Request) -> Response:

@@ -13,7 +13,15 @@ from gateway.ingest.http.clients.node_client import NodeClient
 from gateway.ingest.http.errors import Problem, json_response
 from gateway.observations.validation import NAME
 from gateway.storage.import_records.catalogue import ID_PATTERN, ImportDescription
-from gateway.storage.import_records.readings import LIMITS, READINGS_MAX, Imported, Readings, storage_problem
+from gateway.storage.import_records.readings import (
+    LIMITS,
+    READINGS_MAX,
+    AskBudgets,
+    Import,
+    Imported,
+    Readings,
+    storage_problem,
+)
 from kv.limits import VALUE_BYTES_MAX
 
 _ImportId = Annotated[str, Path(pattern=ID_PATTERN)]
@@ -38,9 +46,7 @@ def add_imports(app: FastAPI, node: NodeClient, bodies: BodyReader) -> None:
             except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
                 raise Problem(400, f"not a batch of readings: {error}") from error
             _validate(readings)
-            answer = await node.store(
-                readings, measure=measure, compare=compare, import_id=import_id, replaces=replaces
-            )
+            answer = await node.transfer(Import, readings, measure, import_id, compare, replaces)
             return _if_open(import_id, answer)
 
     @app.post("/api/v1/imports")
@@ -100,7 +106,7 @@ def add_imports(app: FastAPI, node: NodeClient, bodies: BodyReader) -> None:
     @app.get("/api/v1/retention")
     async def retention() -> Response:
         """Each `keep_bytes`, with its `kind` and `used_bytes`."""
-        return json_response(await node.budgets())
+        return json_response(await node.call(AskBudgets))
 
 
 def _validate(readings: Readings) -> None:

@@ -12,7 +12,7 @@ from gateway.ingest.mqtt.intake import too_large
 from gateway.observations.formats.documents import parse_json
 from gateway.observations.validation import Limits, name_error, validation_error
 from gateway.storage import picture_search
-from gateway.storage.receipts import ROUTE, Offer, OfferAnswer, Offers, Receipt, Receipts
+from gateway.storage.receipts import ROUTE, Offer, OfferAnswer, Offers, Receipt, ReceiptRequest, Receipts
 
 _BODY_BYTES_MAX = 64 * 1024
 _SEARCH_BYTES_MAX = 1024 * 1024
@@ -36,7 +36,7 @@ def add_offers(
             offer: Receipt(offer.t_event, problem=_problem(device, offer, limits)) for offer in offers
         }
         valid = [offer for offer in offers if not receipts[offer].problem]
-        answer: OfferAnswer = await node.receipts(device, valid)
+        answer: OfferAnswer = await node.call(ReceiptRequest, device, valid)
         receipts |= answer.receipts
         return json_response(Receipts([receipts[offer] for offer in offers], mqtt_port, answer.diverts))
 
@@ -52,7 +52,7 @@ def add_offers(
                 step: picture_search.Search = parse_json(body, picture_search.Search)
             except msgspec.DecodeError as error:
                 raise Problem(400, f"not a search: {error}") from error
-        return json_response(await node.search(device, step))
+        return json_response(await node.transfer(picture_search.SearchRequest, device, step))
 
 
 def _confine(request: Request, device: str) -> None:

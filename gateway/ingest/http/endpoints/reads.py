@@ -40,6 +40,7 @@ from gateway.messages import (
     Fetch,
     IgnoredTopics,
     Page,
+    RefreshLatest,
     RouteStates,
     StorageState,
     StoredSeries,
@@ -84,7 +85,7 @@ def add_reads(app: FastAPI, node: NodeClient) -> None:
     @app.post("/api/v1/refresh")
     async def refresh() -> Response:
         """Search the store for devices and latest values now, as after a restore."""
-        await node.refresh_latest()
+        await node.transfer(RefreshLatest)
         return json_response(None)
 
     @app.get("/api/v1/devices/{device}")

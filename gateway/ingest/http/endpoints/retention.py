@@ -8,7 +8,7 @@ from fastapi import FastAPI, Request, Response
 from gateway.ingest.http.body_reader import BodyReader
 from gateway.ingest.http.clients.node_client import NodeClient
 from gateway.ingest.http.errors import Problem, json_response
-from gateway.storage.retention.holds import ROUTE, Confirmation
+from gateway.storage.retention.holds import ROUTE, Confirmation, LimitsRequest
 
 _BODY_BYTES_MAX = 1024
 
@@ -19,7 +19,7 @@ def add_retention(app: FastAPI, node: NodeClient, bodies: BodyReader) -> None:
     @app.get(ROUTE)
     async def retention_limits() -> Response:
         """Whether this gateway holds its limits, and what they would delete."""
-        return json_response(await node.limits())
+        return json_response(await node.call(LimitsRequest, ""))
 
     @app.post(ROUTE)
     async def confirm_limits(request: Request) -> Response:
@@ -29,7 +29,7 @@ def add_retention(app: FastAPI, node: NodeClient, bodies: BodyReader) -> None:
                 code = msgspec.json.decode(body, type=Confirmation).code
             except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
                 raise Problem(400, f"not a confirmation: {error}") from error
-        state = await node.limits(code)
+        state = await node.call(LimitsRequest, code)
         if state.code != code:
             raise Problem(409, f"the gateway has other limits: {state.limits}", where="code")
         return json_response(state)

@@ -114,12 +114,12 @@ def test_a_loose_reading_stays_if_its_packed_copy_would_reappear():
 
 
 def test_a_large_part_is_received_without_the_disk(tmp_path):
-    async def count_digests(part):
+    async def count_digests(_request, part):
         return DeletionProgress(len(part.digests) // DIGEST_BYTES, next=b"")
 
     app = FastAPI()
     bodies = BodyReader(Uploads(tmp_path, free_bytes_min=1 << 60))
-    add_deletions(app, SimpleNamespace(deletion=count_digests), bodies)
+    add_deletions(app, SimpleNamespace(transfer=count_digests), bodies)
     part = PreviewPart("a", "level", LOOSE.key(), LOOSE.key(), digests=bytes(30_000 * DIGEST_BYTES))
 
     async def post():
