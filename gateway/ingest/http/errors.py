@@ -36,6 +36,15 @@ def json_response(document: Any, status: int = 200, headers: dict[str, str] | No
     return Response(msgspec.json.encode(document), status, headers, "application/json")
 
 
+def decode_body(body: bytes, type_: Any, expected: str = "") -> Any:
+    """Decode a request's JSON. Raises Problem, which names what was `expected`."""
+    try:
+        return msgspec.json.decode(body, type=type_)
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+        problem = f"not {expected}: {error}" if expected else str(error).replace("`", "")
+        raise Problem(400, problem) from error
+
+
 def tagged_response(
     request: Request, body: bytes, media_type: str, headers: dict[str, str] | None = None, digest: str = ""
 ) -> Response:

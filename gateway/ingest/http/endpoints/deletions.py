@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import msgspec
 from fastapi import FastAPI, Request, Response
 
 from edge.observation import series_prefix
 from gateway.ingest.http.body_reader import BodyReader
 from gateway.ingest.http.clients.node_client import NodeClient
-from gateway.ingest.http.errors import Problem, json_response
+from gateway.ingest.http.errors import Problem, decode_body, json_response
 from gateway.observations.validation import BATCH_BYTES_MAX, KIND, NAME
 from gateway.storage.deletion.messages import (
     DIGEST_BYTES,
@@ -22,14 +21,10 @@ from gateway.storage.deletion.messages import (
 
 
 def add_deletions(app: FastAPI, node: NodeClient, bodies: BodyReader) -> None:
-    """Register the endpoints."""
 
     async def handle(request: Request, step_type: type[DeletionStep]) -> Response:
         async with bodies.read(request, BATCH_BYTES_MAX, in_memory=True) as body:
-            try:
-                step: DeletionStep = msgspec.json.decode(body, type=step_type)
-            except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-                raise Problem(400, f"not a {step_type.__name__}: {error}") from error
+            step: DeletionStep = decode_body(body, step_type, f"a {step_type.__name__}")
         _validate(step)
         return json_response(await node.transfer(DeletionRequest, step))
 

@@ -12,7 +12,6 @@ from underlay.security.credentials import generate_token, hash_token
 
 
 def add_device_tokens(app: FastAPI, node: NodeClient) -> None:
-    """Register the endpoints."""
 
     @app.get("/api/v1/device-tokens")
     async def list_tokens() -> Response:

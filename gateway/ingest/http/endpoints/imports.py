@@ -30,7 +30,6 @@ _decoder = msgspec.msgpack.Decoder(_Rows | dict[bytes, bytes])
 
 
 def add_imports(app: FastAPI, node: NodeClient, bodies: BodyReader) -> None:
-    """Register the endpoints."""
 
     async def handle(
         request: Request,

@@ -43,7 +43,6 @@ class _Received:
 def add_ingest(
     app: FastAPI, node: NodeClient, bodies: BodyReader, limits: Limits, sources: Sequence[Source] = ()
 ) -> None:
-    """Register the ingest endpoints."""
 
     @cache
     def decoder_of(device: str | None) -> Decoder:

@@ -13,7 +13,7 @@ from gateway.ingest.http.answers import JobState
 from gateway.ingest.http.body_reader import BodyReader
 from gateway.ingest.http.clients.job_client import JobClient
 from gateway.ingest.http.clients.node_client import NodeClient, NodeError, NodeUnavailable
-from gateway.ingest.http.errors import Problem, json_response, tagged_response
+from gateway.ingest.http.errors import Problem, decode_body, json_response, tagged_response
 from gateway.mapreduce import jobs as ready
 from gateway.mapreduce.data.errors import JobFailed
 from gateway.mapreduce.engine import messages
@@ -56,17 +56,13 @@ class JobRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 def add_jobs(app: FastAPI, coordinator: JobClient, node: NodeClient, bodies: BodyReader) -> None:
-    """Register the job endpoints."""
     parameters = {name: ready.parameters_of(name) for name in ready.names() if name not in ready.OF_TEXT}
 
     @app.post("/api/v1/jobs", status_code=201)
     async def submit(request: Request) -> Response:
         """Run a job: `{"name": "hourly", "parameters": {"kind": "humidity"}}`, or the `source` of a file."""
         async with bodies.read(request, BODY_BYTES_MAX) as body:
-            try:
-                job_request = msgspec.json.decode(body, type=JobRequest)
-            except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-                raise Problem(400, str(error).replace("`", "")) from error
+            job_request: JobRequest = decode_body(body, JobRequest)
         try:
             source = job_request.job()
             if not job_request.paths:

@@ -14,7 +14,7 @@ from gateway.ingest.http.answers import Speed
 from gateway.ingest.http.body_reader import BodyReader
 from gateway.ingest.http.clients.node_client import NodeError, NodeUnavailable
 from gateway.ingest.http.clients.supervisor_client import SupervisorClient
-from gateway.ingest.http.errors import Problem, json_response
+from gateway.ingest.http.errors import Problem, decode_body, json_response
 from gateway.ingest.http.views import state
 from underlay.errors import BirdhouseError, InputError
 from underlay.faults import AnyFault, Heal
@@ -28,7 +28,6 @@ STREAM_INTERVAL_S_MAX = 5.0
 
 
 def add_network(app: FastAPI, supervisor: SupervisorClient, feed: state.Feed, bodies: BodyReader) -> None:
-    """Register the network endpoints."""
     watchers = asyncio.Semaphore(WATCHERS_MAX)
 
     @app.get("/api/v1/network")
@@ -42,9 +41,7 @@ def add_network(app: FastAPI, supervisor: SupervisorClient, feed: state.Feed, bo
         of a spec's `[[fault]]` without `at_s`."""
         async with bodies.read(request, FAULT_BYTES_MAX) as body:
             try:
-                wanted = parse_request(msgspec.json.decode(body, type=dict[str, Any]))
-            except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-                raise Problem(400, str(error).replace("`", "")) from error
+                wanted = parse_request(decode_body(body, dict[str, Any]))
             except InputError as error:
                 raise Problem(400, str(error), where=error.key or "") from error
         return await inject(wanted)
@@ -81,10 +78,7 @@ def add_network(app: FastAPI, supervisor: SupervisorClient, feed: state.Feed, bo
     async def speed(request: Request) -> Response:
         """Set the simulated seconds per second of a live simulation: `{"speed": 60}`. 0 pauses."""
         async with bodies.read(request, FAULT_BYTES_MAX) as body:
-            try:
-                wanted = msgspec.json.decode(body, type=Speed)
-            except (msgspec.DecodeError, UnicodeDecodeError) as error:
-                raise Problem(400, str(error).replace("`", "")) from error
+            wanted: Speed = decode_body(body, Speed)
         try:
             return json_response(supervisor.set_speed(wanted.speed))
         except BirdhouseError as error:

@@ -21,7 +21,6 @@ _SEARCH_BYTES_MAX = 1024 * 1024
 def add_offers(
     app: FastAPI, node: NodeClient, bodies: BodyReader, limits: Limits, mqtt_port: int | None
 ) -> None:
-    """Register the endpoints."""
 
     @app.post(ROUTE)
     async def answer_offers(request: Request, device: str) -> Response:

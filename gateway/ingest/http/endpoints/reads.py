@@ -66,7 +66,6 @@ _UNESCAPED_PLUS = re.compile(r"(:\d\d(?:\.\d{1,9})?) (\d\d(?::?\d\d)?)\Z")
 
 
 def add_reads(app: FastAPI, node: NodeClient) -> None:
-    """Register the read endpoints."""
     _add_gallery(app, node)
 
     @app.get("/api/v1/devices")

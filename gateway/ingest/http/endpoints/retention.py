@@ -2,19 +2,17 @@
 
 from __future__ import annotations
 
-import msgspec
 from fastapi import FastAPI, Request, Response
 
 from gateway.ingest.http.body_reader import BodyReader
 from gateway.ingest.http.clients.node_client import NodeClient
-from gateway.ingest.http.errors import Problem, json_response
+from gateway.ingest.http.errors import Problem, decode_body, json_response
 from gateway.storage.retention.holds import ROUTE, Confirmation, LimitsRequest
 
 _BODY_BYTES_MAX = 1024
 
 
 def add_retention(app: FastAPI, node: NodeClient, bodies: BodyReader) -> None:
-    """Register the endpoints."""
 
     @app.get(ROUTE)
     async def retention_limits() -> Response:
@@ -25,10 +23,7 @@ def add_retention(app: FastAPI, node: NodeClient, bodies: BodyReader) -> None:
     async def confirm_limits(request: Request) -> Response:
         """Apply the held limits that have this `code`. Safe to repeat."""
         async with bodies.read(request, _BODY_BYTES_MAX) as body:
-            try:
-                code = msgspec.json.decode(body, type=Confirmation).code
-            except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-                raise Problem(400, f"not a confirmation: {error}") from error
+            code = decode_body(body, Confirmation, "a confirmation").code
         state = await node.call(LimitsRequest, code)
         if state.code != code:
             raise Problem(409, f"the gateway has other limits: {state.limits}", where="code")
