@@ -215,10 +215,6 @@ class Connection(asyncio.Protocol):
             self._transport.close()
 
 
-class NoClients(Node):
-    """Replaces the binding in the simulation, which has no external clients."""
-
-
 def dns_port() -> BindingPlan:
     """The binding of a name server, for its `DevicePlan`."""
-    return BindingPlan(NAME, NoClients, DnsBinding, PORT)
+    return BindingPlan(NAME, Node, DnsBinding, PORT)

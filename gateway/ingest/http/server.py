@@ -161,14 +161,10 @@ class HttpBinding:
             await self._task
 
 
-class NoClients(Node):
-    """Replaces the binding in the simulation, which has no external clients."""
-
-
 def http_binding(config: HttpConfig | None = None, place: NetworkInfo | None = None) -> BindingPlan:
     """Return the binding for the gateway's `DevicePlan`."""
     port = config.port if config else PORT
-    return BindingPlan(NAME, NoClients, lambda: HttpBinding(config, place), port)
+    return BindingPlan(NAME, Node, lambda: HttpBinding(config, place), port)
 
 
 class _Server(uvicorn.Server):
