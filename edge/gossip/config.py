@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from math import ceil
+from math import ceil, inf
 
 import msgspec
 
@@ -125,6 +125,8 @@ class GossipConfig(msgspec.Struct, frozen=True):
     """None keeps the timers of a busy network at all times."""
     copy_after_s: float | None = None
     """How long a large item is fetched only on demand (`edge.gossip.on_demand`). None copies it at once."""
+    rescue_after_s: float = inf
+    """A shorter time for the items of this device's direct neighbours."""
     quotas_bytes: Mapping[str, int] = {}
     """Limit on the payload bytes stored here for each origin. They also count against `memory_bytes`."""
     broadcast_askers_min: float = BROADCAST_ASKERS_MIN

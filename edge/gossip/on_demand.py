@@ -10,7 +10,8 @@ makes the digests agree again.
 
 Digests list only complete items, so they do not tell a neighbour that was away about a deferred one. A device
 therefore repeats the offer while no tombstone comes. If none comes within `GossipConfig.copy_after_s`, it
-fetches the item after all. The item is then copied everywhere, and outlives its camera.
+fetches the item after all. The item is then copied everywhere. The camera's neighbours wait only for
+`rescue_after_s`, so that the item outlives a camera that fails, however long the deadline is.
 
 These times start again with the tombstone of each item that was offered earlier, which shows that the sink is
 working through a backlog. Copies would slow it down, and so cause further copies.
@@ -85,6 +86,8 @@ class OnDemand:
         del self._deferred[kept]
 
     def _postpone(self, ctx: Context, key: ItemId, wait_s: float) -> None:
+        if self._fetch.missing[key].hops == 1:
+            wait_s = min(wait_s, self._config.rescue_after_s)
         self._fetch.defer(key, until_s=ctx.now + wait_s)
         if not self._reminds:
             self._reminds = True

@@ -169,6 +169,23 @@ def test_a_burst_keeps_a_slow_link_busy_although_the_sink_gives_up_waiting(seed)
     assert max(record["t"] for record in run.records("delivered")) < 1.2 * 2.4 * len(run.made_s)
 
 
+def test_the_neighbours_rescue_a_picture_long_before_a_relaxed_deadline():
+    keys = {
+        "duration_s": 760,
+        "deadline_s": 600,
+        "channel": [{"name": "air", "members": ["hub", "cam*"], "profile": "802.11ah"}],
+        "device": [{"devices": "cam*", "forwards": True}],
+        "fault": [
+            {"kind": "crash", "device": "hub", "at_s": 0, "for_s": 150},
+            {"kind": "crash", "device": "cam3", "at_s": 140},
+        ],
+    }
+    run = GossipRun(camera("star", 3, {}, period_s=30, **keys))
+    early = {id_ for id_, made_s in run.made_s.items() if made_s < 140 - 31}
+    assert len(early) >= 3
+    assert early <= run.delivered.keys()
+
+
 def test_a_backlog_is_not_copied_while_the_sink_works_through_it():
     """The camera takes a picture every 2 s and sends one in 4 s, so the last ones are late."""
     radio = {"profile": "ideal", "rate_kbps": 22}

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from functools import partial
+from math import inf
 from typing import Any
 
 import msgspec
@@ -23,7 +24,7 @@ from edge.viewers.gossip import GossipViewers
 from edge.viewers.node import NAME as VIEWERS
 from edge.viewers.node import Series
 from topologies.network.topology import Topology
-from topologies.planning.airtime import peak_bytes
+from topologies.planning.airtime import airtime_s, peak_bytes
 from topologies.planning.architectures import Deployment
 from topologies.planning.architectures.gossip_media import (
     NO_MEDIUM,
@@ -52,6 +53,10 @@ from underlay.network import Channel, Link, Network
 from underlay.paths.hops import hops_of, narrowed
 from underlay.paths.routes import Router, routers_of
 from underlay.plan import DevicePlan, NodePlan
+
+RESCUE_S_MIN = 30.0
+RESCUE_PICTURES = 4
+"""Assumed: the sink is out of reach if it stores nothing in 30 s, nor in the time of four pictures."""
 
 
 def deploy(experiment: Experiment) -> Deployment:
@@ -106,6 +111,7 @@ class _Overlay:
             self._viewed_at.add(experiment.topology.sink)
         kinds = {series.kind for series in self._on_demand}
         self._pictures_deadline_s = min(map(experiment.spec.deadlines.of, kinds), default=0.0)
+        self._rescue_after_s = _rescue_after_s(experiment, self._on_demand)
         self._has_carriers = any(
             each.forwards and each.track and each.track.moves for each in network.devices
         )
@@ -147,6 +153,7 @@ class _Overlay:
             quotas_bytes=quotas_bytes,
             urgent_kinds=experiment.urgent_kinds,
             copy_after_s=self._copy_after_s(device),
+            rescue_after_s=inf if device in self._leaves else self._rescue_after_s,
             quiet=self._quiet.get(device),
             on_channel=self._heard[device],
             reach=reach,
@@ -217,6 +224,19 @@ def on_demand_series(experiment: Experiment, options: GossipOptions) -> list[Ser
         for request in requests
     }
     return large if options.pictures == "on-demand" or viewed.isdisjoint(large) else []
+
+
+def _rescue_after_s(experiment: Experiment, on_demand: Iterable[Series]) -> float:
+    """How long the sink must make no progress before a camera's neighbours copy its pictures."""
+    hops = hops_of(experiment.topology.network)
+    router = Router(experiment.topology.network)
+    times_s = (
+        airtime_s(hops[pair].spec, max(map(peak_bytes, experiment.sources[source])))
+        / hops[pair].spec.pacing_ratio
+        for source, _ in on_demand
+        for pair in router.pairs(source, experiment.topology.sink)
+    )
+    return max(RESCUE_S_MIN, RESCUE_PICTURES * max(times_s, default=0.0))
 
 
 def overlay_of(experiment: Experiment) -> Network:

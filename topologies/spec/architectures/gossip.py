@@ -58,7 +58,7 @@ class GossipOptions(Options, frozen=True):
     """
     pictures: Literal["auto", "everywhere", "on-demand"] = "auto"
     """Which devices fetch an observation that is larger than `part_bytes`. With `on-demand`, only those on
-    its way to the sink do, unless it is not stored within half of its deadline. With `subscribers = "all"`,
+    its way to the sink do, unless the sink makes no progress for a while. With `subscribers = "all"`,
     every device always does. `auto` is `on-demand`, unless a viewer away from the sink asks for pictures.
     """
 
