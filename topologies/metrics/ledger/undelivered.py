@@ -263,9 +263,11 @@ class Undelivered:
                     "discarded", f"{drop.detail!r} on {device}", behind=self._behind(case), devices=(device,)
                 )
             case "buffer-full" if drop.node == BROKER:
-                return Finding("broker-queue", device, behind=self._backlog(case))
+                return Finding("broker-queue", device, behind=self._backlog(case, drop))
             case "no-subscriber":
-                return Finding("no-session", device, behind=self._why_away(case, drop) or self._backlog(case))
+                return Finding(
+                    "no-session", device, behind=self._why_away(case, drop) or self._backlog(case, drop)
+                )
             case "stream-reset":
                 restart = self._unnoticed_restart(case) if device == case.source else None
                 if restart:
@@ -273,7 +275,7 @@ class Undelivered:
                 away = self._why_away(case, drop) if device in self._journeys.architecture.brokers else None
                 return Finding("connection-lost", device, behind=away or self._behind(case))
             case reason if reason in _AFTER_WAITING:
-                return Finding(_AFTER_WAITING[reason], device, behind=self._backlog(case))
+                return Finding(_AFTER_WAITING[reason], device, behind=self._backlog(case, drop))
         return None
 
     def _in_crash(self, case: Case, drop: Drop) -> Finding:
@@ -313,12 +315,15 @@ class Undelivered:
         claim = self._obstacles.blockages.outage(case, route, drop.t_s)
         return claim.finding if claim else None
 
-    def _backlog(self, case: Case) -> Finding | None:
+    def _backlog(self, case: Case, drop: Drop) -> Finding | None:
         """Why a backlog built up on a device.
 
-        Frame loss is ignored, because every radio loses some frames.
+        If the drop happened in an outage, the rush after its end is not the cause. Frame loss is ignored,
+        because every radio loses some frames.
         """
-        finding = self._behind(case)
+        route = self._routes.at(self._journeys.architecture.legs(case), drop.t_s)
+        outages = (outage for outage in route.outages(drop.t_s, drop.t_s) if blocks(outage, route))
+        finding = self._behind(case, max((outage.until(inf) for outage in outages), default=inf))
         if finding and finding.cause in FRAME_LOSSES:
             return None
         return finding

@@ -56,3 +56,16 @@ def test_pictures_are_not_blamed_for_other_causes(tmp_path, site, alarm_keys):
     causes = {reason.cause for reason in reasons(site, tmp_path, **alarm_keys)}
     assert causes
     assert "behind-pictures" not in causes
+
+
+def test_a_queue_that_overflows_during_a_cut_is_blamed_on_the_cut(tmp_path):
+    """The pictures that survive saturate the link afterwards, and for longer than the cut lasts."""
+    site = OWN_LINK | {
+        "duration_s": 340,
+        "deadline_s": 300,
+        "sensor": [PICTURES | {"period_s": 7}],
+        "device": [{"devices": "cam1", "queue_bytes": 700_000}],
+        "fault": [{"kind": "link-down", "between": ["cam1", "hub"], "at_s": 10, "for_s": 30}],
+    }
+    (reason,) = simulate(site, tmp_path / "run").summary.ledger.reasons
+    assert reason.text.startswith("the link cam1 – hub was cut")
