@@ -210,6 +210,11 @@ def test_the_answer_names_the_kind_that_decides():
     )
 
 
+def test_a_kind_that_is_too_rare_to_decide_is_still_named():
+    rows = [with_kinds("star", 1, 0.5, 2), with_kinds("gossip", 1, 1, 2)]
+    assert "in star (photograph 50 %" in answer(rows)[0]
+
+
 def test_the_latency_of_the_slowest_kind_breaks_a_tie():
     rows = [
         run(

@@ -16,7 +16,7 @@ from topologies.spec.stored import HEADER, MODEL
 
 pytestmark = pytest.mark.slow
 
-HEADLINE = "Caching wins: * [Ss]tar * (hub outage*"
+HEADLINE = "Caching and gossip tie: *, but caching had * less traffic than gossip. Star * (*hub outage*"
 RATE = "scheduled_ratio"
 
 
@@ -37,12 +37,12 @@ def shown(comparison):
 
 @pytest.fixture(scope="module")
 def demo(tmp_path_factory):
-    """Without gossip, which takes longest and is not in the note."""
+    """Without gossip, which is not in the note."""
     return simulate(tmp_path_factory.mktemp("demo"), ["star", "caching"], report=True)
 
 
 @pytest.mark.sweep(0, cost=100)
-def test_caching_wins_and_the_star_suffers_from_its_hub(seed, tmp_path):
+def test_caching_and_gossip_tie_and_the_star_suffers_from_its_hub(seed, tmp_path):
     runs = shown(simulate(tmp_path, settings={"seed": seed}))
     text = " ".join(answer([run.row for run in runs]))
     assert fnmatchcase(text, HEADLINE), text
