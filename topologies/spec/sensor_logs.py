@@ -86,7 +86,9 @@ def _load(sensor: SensorSettings, key: str, folder: Path) -> Log:
         return _read(path, file_version(path), packed, sensor.kind, sensor.payload_bytes)
     except InputError as error:
         where = ": ".join(filter(None, (sensor.file, as_spec_keys(error.key or ""))))
-        raise InputError(f"{where}: {error.problem}", key=key, hint=as_spec_keys(error.hint or "")) from error
+        raise InputError(
+            f"{where}: {as_spec_keys(error.problem)}", key=key, hint=as_spec_keys(error.hint or "")
+        ) from error
 
 
 @lru_cache(maxsize=32)

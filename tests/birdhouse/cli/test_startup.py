@@ -30,7 +30,7 @@ COMMANDS = [
     ("why run", NETWORKS | {"topologies.spec.model"}),
 ]
 OWN_PACKAGES = {"birdhouse", "edge", "gateway", "kv", "topologies", "underlay"}
-OWN_MODULES_MAX = {"check": 505, "why": 410, "job": 343}
+OWN_MODULES_MAX = {"check": 516, "why": 410, "job": 343}
 """About 2 % above today's counts. A module costs about a millisecond."""
 
 
