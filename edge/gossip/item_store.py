@@ -423,7 +423,7 @@ class ItemStore:
 
     def _account(self, key: ItemId, change_bytes: int) -> None:
         self.bytes += change_bytes
-        if key.stream.is_urgent:
+        if key.stream.epoch < 0:  # `is_urgent`, without a call for every chunk
             self._urgent_bytes += change_bytes
 
     def _refund(self, key: ItemId, item: Item) -> None:

@@ -5,6 +5,7 @@ from collections import Counter
 import msgspec
 import pytest
 
+from edge.mqtt.messages import CLIENT
 from edge.mqtt.model_client import Connection
 from tests.topologies.simulating import simulate
 from topologies.planning.architectures.star import deploy
@@ -109,7 +110,7 @@ def test_the_default_session_outlasts_the_sleep(star, expiry_s):
     device = [{"devices": "cam*", "sleep": {"interval_s": 172_800, "backoff_max_s": 600}}]
     parsed = msgspec.convert(spec(device=device, star=star), Spec)
     [node] = deploy(build_experiment(parsed, "star")).devices["cam1"].nodes
-    assert node.make().node._sessions["hub"]._config.session_expiry_s == expiry_s
+    assert node.make().node._sessions[CLIENT]["hub"]._config.session_expiry_s == expiry_s
 
 
 @pytest.mark.parametrize("period_s", [1, 10, 11, 60])

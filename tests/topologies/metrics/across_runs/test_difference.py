@@ -60,7 +60,7 @@ def test_across_fabrics_the_bands_are_applied_and_shown(tmp_path: Path) -> None:
     assert not parity["latency_p50_s"]
     console = Console(width=120, record=True, file=io.StringIO())
     console.print(table.difference(difference))
-    (line,) = [line for line in console.export_text().splitlines() if "latency_p50_s" in line]
+    (line,) = [line for line in console.export_text().splitlines() if "latency_p50_s " in line]
     assert "outside" in line
     assert "+15.0%" in line
 

@@ -284,7 +284,9 @@ def test_a_subscriber_that_stays_deaf_is_broken_once_its_timers_have_run_out(
 ):
     subscribe = Subscriber.on_connected
     monkeypatch.setattr(
-        Subscriber, "on_connected", lambda self, ctx, m: ctx.now < 5 and subscribe(self, ctx, m)
+        Subscriber,
+        "on_connected",
+        lambda self, ctx, m, **keys: ctx.now < 5 and subscribe(self, ctx, m, **keys),
     )
     verdict = run(
         fault=[fault("crash", 10, "hub", for_s=1)],
