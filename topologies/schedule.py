@@ -238,6 +238,8 @@ class RunSchedule(msgspec.Struct, frozen=True, kw_only=True):
     """By table, such as `fault[2]`. Empty in older runs."""
     is_mesh: bool = False
     """Whether the network has a shape in which birdhouses are meant to forward. False in older runs."""
+    has_logs: bool = False
+    """Whether a sensor replays a log."""
 
     def star_brokers(self, manifest: Manifest) -> tuple[str, ...]:
         """The brokers of a star's run. Older runs had them on the hub and the first relay."""

@@ -175,6 +175,7 @@ def _settings(spec: Spec, variant: str) -> RunSchedule:
         options=msgspec.to_builtins(options.with_base_values()),
         route_convergence_s=repair_s(spec.route_convergence_s),
         one_off_tables=one_off_tables(spec),
+        has_logs=any(sensor.is_log for sensor in spec.sensor),
         is_mesh=isinstance(spec.network, Line | Ring | Grid | Geometric),
         drain_tables=(*drain_tables, STATED_BATTERIES),
     )

@@ -187,3 +187,14 @@ def test_the_default_queue_holds_a_burst_that_leaves_at_the_rate_of_the_link(tmp
     delivery = birdhouse.run(path, "star", fabric="simulation", out=tmp_path / "run").summary.delivery
     assert delivery.ratio == 1
     assert delivery.p50_s == pytest.approx(10 * 0.2 * 1.04, rel=0.03)
+
+
+@pytest.mark.parametrize(("deadline_s", "is_overloaded"), [(300, False), (20, True)])
+def test_a_log_that_ends_in_a_burst_is_no_overload_if_that_drains(tmp_path, deadline_s, is_overloaded):
+    """The pictures come within 29 s, and need 62 s."""
+    write(tmp_path, [(t_s, "a", 100_000) for t_s in range(30)])
+    path = spec_file(
+        tmp_path, f"deadline_s = {deadline_s}", 'links.radio = { profile = "ideal", rate_kbps = 400 }'
+    )
+    verdict = birdhouse.run(path, "star", fabric="simulation", out=tmp_path / "run").summary.verdict
+    assert bool(verdict.overload) == is_overloaded

@@ -178,15 +178,18 @@ class Backlogs:
 
     def growing(self) -> Backlog | None:
         """The backlog that grew most. Excess work comes first, because its cause is measured."""
-        for sign in (
+        of_sensors: tuple[Callable[[], Iterator[Backlog]], ...] = (
             self._excess_work,
             self._rising_in_storage,
             self._rising_in_network,
             self._collapse,
             self._excess_work_in_storage,
             self._excess_demand,
-            self._rising_at_clients,
-        ):
+        )
+        # A log may end in a burst, which says nothing about what follows. Only a backlog that remains counts.
+        if self._trace.schedule.has_logs and all(miss.fate != "under_way" for miss in self._accounts.misses):
+            of_sensors = ()
+        for sign in (*of_sensors, self._rising_at_clients):
             lasting = [backlog for backlog in sign() if self._lasts(backlog.finding)]
             if lasting:
                 return max(lasting, key=lambda backlog: backlog.growth_s)
