@@ -47,6 +47,9 @@ class PicturesAhead:
         if transit_s > case.deadline_s:
             return finding  # It would be late on an idle route too.
         wait_s = min(case.arrived_s, manifest.duration_s) - case.made_s
+        copied_s = min((t_s for t_s, _ in self._trace.sightings.copies.get(case.id, ())), default=case.made_s)
+        if copied_s - case.made_s > _WAIT_RATIO_MIN * wait_s:  # It waited before the broker had it.
+            route = self._journeys.routes.at(self._journeys.architecture.legs(case), case.made_s)
         busy_s = self._busy_s(case, route, is_urgent=is_urgent)
         if not busy_s:
             return finding
