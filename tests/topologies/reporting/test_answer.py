@@ -215,6 +215,15 @@ def test_a_kind_that_is_too_rare_to_decide_is_still_named():
     assert "in star (photograph 50 %" in answer(rows)[0]
 
 
+def test_the_losers_are_listed_by_their_worst_kind():
+    rows = [
+        with_kinds("caching", 1, 1, 50),
+        with_kinds("star", 1, 0.4, 50),
+        with_kinds("gossip", 0.8, 0.8, 50),
+    ]
+    assert re.search(r"Gossip reached 80 % and star .* \(photograph 40 %", answer(rows)[0])
+
+
 def test_the_latency_of_the_slowest_kind_breaks_a_tie():
     rows = [
         run(

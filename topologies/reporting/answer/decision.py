@@ -97,6 +97,15 @@ class Headline(NamedTuple):
         used = [self.winner.criterion, *self.winner.lost_on.values()] if self.winner else []
         return next((criterion for criterion in used if criterion.pooled is self.rate), None)
 
+    @property
+    def named_kind(self) -> Criterion | None:
+        """The worst kind's rate if it decided, or if the overall rates hide more of it in some contenders."""
+        if self.worst_kind or not self.winner:
+            return self.worst_kind
+        worst = by.worst_kind(self.field, self.rate)
+        gaps = [(each.mean(self.rate) or 0.0) - (each.mean(worst) or 0.0) for each in self.field]
+        return worst if max(gaps) - min(gaps) > LARGE_GAP else None
+
 
 def winner(rows: Sequence[RunRow]) -> Standing | None:
     """None if all contenders failed, or nothing valid was measured."""

@@ -204,7 +204,7 @@ def _news(headline: Headline, rows: Sequence[RunRow]) -> list[str]:
         position = 1 if headline.winner is None and not hidden else 0
         result.insert(position, battery_news)
     other_kinds = travelling[1:]
-    if not headline.worst_kind or objections or by.swept_keys(rows):  # otherwise the result names them
+    if not headline.named_kind or objections or by.swept_keys(rows):  # otherwise the result names them
         other_kinds += kinds_failing_in_some(headline)
     return [*news, *objections, *result, *other_kinds, *viewer_clauses(headline.field)]
 
