@@ -13,7 +13,7 @@ therefore repeats the offer while no tombstone comes. If none comes within `Goss
 fetches the item after all. The item is then copied everywhere. The camera's neighbours wait only for
 `rescue_after_s`, so that the item outlives a camera that fails, however long the deadline is.
 
-These times start again with the tombstone of each item that was offered earlier, which shows that the sink is
+The times for copying start again with the tombstone of each item that was offered earlier, which shows that the sink is
 working through a backlog. Copies would slow it down, and so cause further copies.
 """
 
@@ -63,11 +63,10 @@ class OnDemand:
         self._reminds = bool(waiting)
         if waiting:
             ctx.set_timer(REMIND, interval_s)
-        stalled_s = ctx.now - interval_s + self._config.copy_after_s
         return [
             Offer(key, missing.count, missing.hops + 1, eager=False)
             for key, missing in waiting
-            if missing.deferred_until_s <= stalled_s
+            if missing.announced_s <= ctx.now - interval_s
         ]
 
     def defer_later_items(self, ctx: Context, kept: ItemId) -> None:
