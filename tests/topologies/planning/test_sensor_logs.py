@@ -194,7 +194,9 @@ def test_a_log_that_ends_in_a_burst_is_no_overload_if_that_drains(tmp_path, dead
     """The pictures come within 29 s, and need 62 s."""
     write(tmp_path, [(t_s, "a", 100_000) for t_s in range(30)])
     path = spec_file(
-        tmp_path, f"deadline_s = {deadline_s}", 'links.radio = { profile = "ideal", rate_kbps = 400 }'
+        tmp_path,
+        f"deadline_s = {deadline_s}\nduration_s = {35 + deadline_s}",
+        'links.radio = { profile = "ideal", rate_kbps = 400 }',
     )
     verdict = birdhouse.run(path, "star", fabric="simulation", out=tmp_path / "run").summary.verdict
     assert bool(verdict.overload) == is_overloaded

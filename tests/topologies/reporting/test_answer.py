@@ -599,7 +599,7 @@ def test_the_answer_names_a_kind_that_fails_in_a_loser():
         run(name, rate, scheduled_ratio_of_motion=1.0, scheduled_ratio_of_photograph=photographs)
         for name, rate, photographs in [("caching", 1.0, 1.0), ("gossip", 0.94, 0.056)]
     ]
-    assert "Only 5.6 % of the photograph data was on time in gossip." in answer(rows)
+    assert answer(rows)[0].endswith("Gossip reached 94.0 % (photograph 5.6 %).")
 
 
 @pytest.mark.parametrize(("after_repair", "causes"), [(0, "(outage)"), (60, "(outage and collisions)")])
