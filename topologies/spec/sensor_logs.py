@@ -111,7 +111,7 @@ def _read(path: Path, version: object, packed: bytes, kind: str, payload_bytes: 
         if not 0 <= row.t_event <= EVENT_S_MAX:
             raise InputError(f"line {row.line}: a gateway rejects times outside the years 1970 to 2286")
         by_camera[row.device].append((row.t_event, size_bytes))
-    kinds = set(map(plain_name, {row.kind for row in rows if row.kind}))
+    kinds = set(map(plain_name, dict.fromkeys(row.kind for row in rows if row.kind)))
     if not by_camera:
         raise unknown("kind", kind, sorted(kinds), None)
     diagnostics = tuple(

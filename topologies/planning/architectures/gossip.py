@@ -109,7 +109,7 @@ class _Overlay:
         self._on_demand = on_demand_series(experiment, options)
         if experiment.requests and self._on_demand:
             self._viewed_at.add(experiment.topology.sink)
-        kinds = {series.kind for series in self._on_demand}
+        kinds = [series.kind for series in self._on_demand]
         self._pictures_deadline_s = min(map(experiment.spec.deadlines.of, kinds), default=0.0)
         self._rescue_after_s = _rescue_after_s(experiment, self._on_demand)
         self._has_carriers = any(
