@@ -81,7 +81,8 @@ def sleep_delays(experiment: Experiment) -> Iterator[Diagnostic]:
     deadlines = experiment.spec.deadlines
     for device, sleep in experiment.sleep.items():
         device_sensors = experiment.sources.get(device)
-        if not device_sensors:
+        # A burst fills a batch at once, so a log's mean period says nothing about the wait.
+        if not device_sensors or any(sensor.log for sensor in device_sensors):
             continue
         steady = [sensor for sensor in device_sensors if not sensor.on_motion and not sensor.daylight]
         if not steady:

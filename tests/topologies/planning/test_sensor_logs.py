@@ -200,3 +200,8 @@ def test_a_log_that_ends_in_a_burst_is_no_overload_if_that_drains(tmp_path, dead
     )
     verdict = birdhouse.run(path, "star", fabric="simulation", out=tmp_path / "run").summary.verdict
     assert bool(verdict.overload) == is_overloaded
+
+
+def test_a_sleeper_whose_bursts_fill_its_batches_gets_no_warning(tmp_path):
+    write(tmp_path, [(start_s + n, "a", 2000) for start_s in (0, 3000) for n in range(4)])
+    assert "sleep-delay" not in messages(plan(tmp_path, 'device = [{ devices = "cam1", sleep.batch = 4 }]'))
