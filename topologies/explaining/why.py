@@ -191,7 +191,7 @@ def reason_details(reason: Reason) -> Iterator[str]:
         yield f"after the deadline, {reason.afterwards}"
     if reason.cause == "behind-pictures":
         if "sensor.urgent" in reason.keys:
-            yield "to let it overtake them, set urgent = true in its [[sensor]]"
+            yield "to let them overtake, set urgent = true in their [[sensor]]"
         if "tcp.window_segments" in reason.keys:
             yield "an urgent reading still waits in the link's queue; a small tcp.window_segments shortens it"
 

@@ -61,7 +61,7 @@ CAUSES: dict[str, Wording] = {
     "waking": Wording("{} had to wake up and connect first", "wake-up time"),
     "backoff": Wording("{} gave up a connection that made no progress, and slept", "connection backoff"),
     "link-queue": Wording("the send queue of {} was full", "full send queue on {}"),
-    "behind-pictures": Wording("it waited behind pictures on the link {}", "waiting behind pictures"),
+    "behind-pictures": Wording("readings waited behind pictures on the link {}", "waiting behind pictures"),
     "receive-buffer": Wording("the receive buffer of {} was full", "full receive buffer"),
     "delay": Wording("the route's delay was too long for the deadline, mainly on the link {}", "delay on {}"),
     "slow-answers": Wording("answers were delayed by round trips on the link {}", "delay on {}"),

@@ -30,7 +30,7 @@ def reasons(site, folder, pictures=PICTURES, **alarm_keys):
 )
 def test_an_alarm_waits_behind_pictures(tmp_path, site, device, link):
     (reason,) = reasons(site, tmp_path, devices=device)
-    assert reason.text == f"it waited behind pictures on the link {link}"
+    assert reason.text == f"readings waited behind pictures on the link {link}"
     assert any("urgent = true" in line for line in reason_details(reason))
     assert reason.keys[0] == "sensor.urgent"
 
