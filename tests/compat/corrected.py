@@ -34,8 +34,6 @@ CORRECTED = frozenset({
 
 def changed(then, now, path=""):
     """Where a JSON document differs from the released one, as sentences. New keys are no difference."""
-    if then == [] and ".by_kind." in path and path.endswith(".quantiles_s"):
-        return []  # Before 0.12.0, the quantiles of a kind were not computed.
     if isinstance(then, dict) and isinstance(now, dict):
         found = [f"gone: {path}.{key}" for key in then if key not in now]
         for key in (key for key in then if key in now):

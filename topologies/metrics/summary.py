@@ -194,6 +194,8 @@ class Summary(msgspec.Struct, frozen=True, kw_only=True):
     job_repeated_tasks: int | None = None
     finishing: dict[str, Finishing] = {}
     """By kind of observation. Empty unless the run finished some."""
+    kind_quantiles_s: dict[str, tuple[float | None, ...]] = {}
+    """Like `delivery.quantiles_s`, for each kind in `by_kind`."""
 
     @property
     def finished_ratio(self) -> float | None:
@@ -391,13 +393,15 @@ def summary_of(trace: TraceData, analysis: DeliveryAnalysis | None = None) -> Su
     scheduled = Pairs.scheduled(trace, pairs)
     if scheduled is not pairs:
         scheduled_series = delivery_series(scheduled, start_s, stop_s, outages, cycles_s)
+    by_kind = {kind: delivery(kind_pairs) for kind, kind_pairs in pairs.by_kind().items()}
     summary = Summary(
         revision=figures.REVISION,
         run=_run(manifest),
         delivery=delivered,
         storage=delivered if to_sink is pairs else delivery(to_sink),
         tier=tier(trace, analysis.stalls, in_storage),
-        by_kind={kind: delivery(kind_pairs) for kind, kind_pairs in pairs.by_kind().items()},
+        by_kind={kind: msgspec.structs.replace(each, quantiles_s=()) for kind, each in by_kind.items()},
+        kind_quantiles_s={kind: each.quantiles_s for kind, each in by_kind.items()},
         age=age(curves, start_s, stop_s, threshold_s=manifest.deadline_s),
         traffic=traffic(trace, pairs, ping_bytes(trace, analysis.accounts.reachability)),
         links=link_traffic(trace.usage),

@@ -144,7 +144,7 @@ def the_kinds_add_up_to_the_pooled_figures(case, runs):
     for count in ("expected", "on_time", "late", "undelivered"):
         assert sum(getattr(kind, count) for kind in kinds) == getattr(summary.delivery, count), count
     for pooled_s, *kinds_s in zip(
-        summary.delivery.quantiles_s, *(kind.quantiles_s for kind in kinds), strict=True
+        summary.delivery.quantiles_s, *filter(None, summary.kind_quantiles_s.values()), strict=True
     ):
         assert min(map(or_infinity, kinds_s)) <= or_infinity(pooled_s) <= max(map(or_infinity, kinds_s))
     row = summary.row

@@ -105,5 +105,4 @@ def test_the_report_and_the_plot_have_each_kind(comparison):
 @pytest.mark.experiment
 def test_a_summary_without_the_quantiles_of_kinds_gets_no_false_curve(comparison):
     summary = comparison.runs[0].summary
-    old = {kind: replace(delivery, quantiles_s=()) for kind, delivery in summary.by_kind.items()}
-    assert charted_kinds([replace(summary, by_kind=old)]) == []
+    assert charted_kinds([replace(summary, kind_quantiles_s={})]) == []

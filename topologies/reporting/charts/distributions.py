@@ -63,7 +63,7 @@ class LatencyCurves:
 
 def charted_kinds(summaries: Sequence[Summary]) -> list[str]:
     """The kinds of data whose latency can be drawn. An old run without its trace lacks their quantiles."""
-    if any(kind.expected and not kind.quantiles_s for run in summaries for kind in run.by_kind.values()):
+    if any(run.by_kind and not run.kind_quantiles_s for run in summaries):
         return []
     return sorted(
         {kind for run in summaries for kind, fates in run.ledger.by_kind.items() if fates.scheduled}
@@ -105,8 +105,8 @@ def latency(summaries: Sequence[Summary], palette: Palette, kind: str | None = N
 
 def _quantiles_s(run: Summary, kind: str | None) -> list[float]:
     """The finite quantiles of the latency, which are the first ones."""
-    delivery = run.by_kind.get(kind) if kind else run.delivery
-    return [latency_s for latency_s in delivery.quantiles_s if latency_s is not None] if delivery else []
+    quantiles_s = run.kind_quantiles_s.get(kind, ()) if kind else run.delivery.quantiles_s
+    return [latency_s for latency_s in quantiles_s if latency_s is not None]
 
 
 def tradeoff(summaries: Sequence[Summary], palette: Palette, *, against: str) -> str:
