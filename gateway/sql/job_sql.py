@@ -207,7 +207,7 @@ def _run_sql(
             _check_same_instants(usage, export, plan, loaded.findings)
         if reads_store:
             spell_as_in_query(database, imported, usage)
-            show_full_kinds(database, gateway(at).full_kinds(), usage)
+            show_full_kinds(database, _full_kinds(at), usage)
             fill_units(database, usage)
         if needs_readings and not needs_source and selection == Selection():
             diagnostics += _about_kind(database, usage)
@@ -311,6 +311,10 @@ def _imported_tables(at: str | ApiClient) -> tuple[ImportedTable, ...]:
     except ApiError as error:
         raise JobFailed(str(error)) from error
     return tables_of(entries)
+
+
+def _full_kinds(at: str | ApiClient) -> dict[str, str]:
+    return gateway(at).full_kinds()
 
 
 def _headings(plan: InputPlan) -> Iterator[str]:
