@@ -133,7 +133,7 @@ def test_every_chart_has_a_legend_in_distinct_colours(browser, width):
             [...figure.querySelectorAll(".legend .name")].map((each) =>
                 [each.textContent, getComputedStyle(each, "::before").color]))"""
     )
-    assert len(legends) == 7
+    assert len(legends) == 7 + 3  # one for the latency of each kind
     assert all(legend == legends[0] for legend in legends)
     assert [name for name, _ in legends[0]] == NAMES
     assert len({colour for _, colour in legends[0]}) == len(NAMES)

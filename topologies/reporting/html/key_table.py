@@ -9,7 +9,7 @@ from topologies.figures import Cost, Delivery, Figure, Roaming, Storage
 from topologies.metrics.failures.outage_names import describe_outage
 from topologies.metrics.failures.outages import Outage, overlapping
 from topologies.metrics.summary import Summary
-from topologies.ranking.contenders import RunRow, contenders_of
+from topologies.ranking.contenders import SCHEDULED, RunRow, contenders_of, worst_kind
 from topologies.reporting.answer.decision import Harm, decide
 from topologies.reporting.grouping import (
     architectures,
@@ -84,10 +84,12 @@ def _delivery_headline(rows: Sequence[Line], k: int) -> Line | None:
 
 def _general_rows(rows: Sequence[Line], summaries: Sequence[Summary], *, power_is_stated: bool) -> list[Line]:
     general = _pick(rows, Delivery.latency_p50_s, Cost.air_bytes_per_delivered)
-    kinds = kinds_apart(contenders_of(_run_rows(summaries)))
+    contenders = contenders_of(_run_rows(summaries))
+    kinds = kinds_apart(contenders)
     if kinds:
-        columns = (Delivery.scheduled_ratio_of_, Delivery.latency_p50_s_of_)
-        keys = {column.name + kind for column in columns for kind in kinds}
+        worst = worst_kind(contenders, SCHEDULED)
+        keys = {Delivery.latency_p50_s_of_.name + kind for kind in kinds}
+        keys |= {contender.worst_of(worst).column for contender in contenders if worst.kinds}
         general = [row for row in rows if row.key in keys] + _pick(rows, Cost.air_bytes_per_delivered)
     if not general:  # nothing was observed
         general = _pick(rows, Cost.load_max_over_mean, Cost.energy_mean_j)
