@@ -13,8 +13,8 @@ therefore repeats the offer while no tombstone comes. If none comes within `Goss
 fetches the item after all. The item is then copied everywhere. The camera's neighbours wait only for
 `rescue_after_s`, so that the item outlives a camera that fails, however long the deadline is.
 
-The times for copying start again with the tombstone of each item that was offered earlier, which shows that the sink is
-working through a backlog. Copies would slow it down, and so cause further copies.
+The times for copying start again with the tombstone of each item that was offered earlier, which shows that
+the sink is working through a backlog. Copies would slow it down, and so cause further copies.
 """
 
 from __future__ import annotations

@@ -13,7 +13,7 @@ def check_one_part(experiment: Experiment, sleeper: str, part_bytes: int) -> Non
 
     Its neighbour joins the parts of only one observation at a time.
     """
-    sizes = [(sensor.kind, observation_bytes(sensor)) for sensor in experiment.sources[sleeper]]
+    sizes = [(sensor.kind, observation_bytes(sensor)) for sensor in experiment.sources.get(sleeper, ())]
     usual_sizes = (size_bytes for kind, size_bytes in sizes if kind not in experiment.urgent_kinds)
     has_pictures = max(usual_sizes, default=0) > READING_BYTES_MAX
     for kind, size_bytes in sizes:

@@ -95,6 +95,7 @@ def test_a_latency_column_selects_its_kind(comparison):
 
 
 @pytest.mark.experiment
+@pytest.mark.integration
 def test_the_report_and_the_plot_have_each_kind(comparison):
     page = (comparison.folder / "report.html").read_text()
     assert "Latency of photograph data" in page
