@@ -94,7 +94,6 @@ def test_a_latency_column_selects_its_kind(comparison):
         comparison.plot(figure="latency_p50_s_of_foto")
 
 
-@pytest.mark.experiment
 @pytest.mark.integration
 def test_the_report_and_the_plot_have_each_kind(comparison):
     page = (comparison.folder / "report.html").read_text()
@@ -103,7 +102,7 @@ def test_the_report_and_the_plot_have_each_kind(comparison):
     assert (comparison.folder.parent / "a.pdf").read_bytes().startswith(b"%PDF")
 
 
-@pytest.mark.experiment
+@pytest.mark.integration
 def test_a_summary_without_the_quantiles_of_kinds_gets_no_false_curve(comparison):
     summary = comparison.runs[0].summary
     assert charted_kinds([replace(summary, kind_quantiles_s={})]) == []
