@@ -111,7 +111,7 @@ class _Overlay:
             self._viewed_at.add(experiment.topology.sink)
         kinds = [series.kind for series in self._on_demand]
         self._pictures_deadline_s = min(map(experiment.spec.deadlines.of, kinds), default=0.0)
-        self._rescue_after_s = _rescue_after_s(experiment, self._on_demand)
+        self._rescue_after_s = _rescue_after_s(experiment, self._on_demand) if self._on_demand else inf
         self._has_carriers = any(
             each.forwards and each.track and each.track.moves for each in network.devices
         )
